@@ -18,22 +18,25 @@ import type { MachineProblem } from "./verdict.ts";
 /** The subject of a line: the name of a machine in cluster.toml, or "cluster". */
 type About = string;
 
+/** `unit`: the warning concerns this unit. */
+type Warning = MachineProblem & { readonly unit?: string };
+
 /** The changes and failures of bootstrap. */
 export interface Report {
   /** Reports a change. In a dry run the change was not made. */
   changed(about: About, what: string): void;
-  warn(about: About, problem: MachineProblem): void;
+  warn(about: About, problem: Warning): void;
   fail(about: About, problem: MachineProblem): void;
   hasFailed(about: About): boolean;
   readonly changes: readonly { readonly about: About; readonly what: string }[];
-  readonly warnings: readonly ({ readonly about: About } & MachineProblem)[];
+  readonly warnings: readonly ({ readonly about: About } & Warning)[];
   readonly failures: readonly ({ readonly about: About } & MachineProblem)[];
 }
 
 /** Collects all reports, and prints each one at once. */
 export function createReport(say: (line: string) => void, width: number): Report {
   const changes: { about: About; what: string }[] = [];
-  const warnings: ({ about: About } & MachineProblem)[] = [];
+  const warnings: ({ about: About } & Warning)[] = [];
   const failures: ({ about: About } & MachineProblem)[] = [];
   const tell = (about: About, text: string) => say(`${about.padEnd(width)}  ${text}`);
 

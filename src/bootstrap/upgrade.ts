@@ -13,7 +13,7 @@ import { type Run, withoutFailed } from "./run.ts";
 import { warnIfUnstable } from "./stability.ts";
 import type { Pass } from "./step.ts";
 import { membersAmong, type TargetMachine } from "./survey.ts";
-import { expectStatedLimits, warnOfUnstatedLimits } from "./unstated-limits.ts";
+import { previewRestore, previewUpgrade } from "./upgrade-preview.ts";
 
 /** The release that takes any older cluster to `floorFormat`. */
 const floorRelease = { version: "0.13.0", commit: "0bf53f7a" };
@@ -72,12 +72,12 @@ export function clientOfOutdated(pass: Pass, targets: readonly TargetMachine[]):
 }
 
 export async function checkBeforeUpgrade(pass: Pass, targets: readonly TargetMachine[]): Promise<void> {
-  warnOfUnstatedLimits(pass);
+  previewRestore(pass);
 
   const client = pass.isFirst && clientOfOutdated(pass, targets);
   if (!client) return;
 
-  await expectStatedLimits(pass, client);
+  await previewUpgrade(pass, client);
   await warnIfUnstable(pass, client);
   recommendEarlyoom(pass);
 }

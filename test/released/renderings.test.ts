@@ -3,8 +3,12 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import * as assert from "uvu/assert";
+import { findServiceChanges } from "../../src/bootstrap/service-changes.ts";
+import { emptyState } from "../../src/core/cluster/state.ts";
 import { proposeRequest } from "../../src/core/leader/requests/requests.ts";
 import { submitUnits } from "../../src/core/leader/requests/submit.ts";
+import { defaultLease } from "../../src/core/lease/bound.ts";
+import { createView } from "../../src/core/schedule/view.ts";
 import { parseUnit } from "../../src/core/unit/unit.ts";
 import { listTemplates } from "../../src/template/find.ts";
 import { renderTemplate } from "../../src/template/render.ts";
@@ -51,16 +55,26 @@ test.before.each(({ cluster }) => {
 });
 
 // The latest release records no digests, so its units are kept only if they are rendered alike.
-test("renders every shipped template as the release does, unless it is corrected", async () => {
+test("renders every shipped template as the release does, unless it is corrected and bootstrap says so", async () => {
   const output = execFileSync(process.execPath, [PRINTER], { cwd: release });
   const templates = new Map((await listTemplates()).map((template) => [template.name, template]));
-  const examples = JSON.parse(output.toString()).filter(({ template }) => templates.has(template));
+  const examples = JSON.parse(output.toString());
   assert.ok(examples.length > 0);
 
-  for (const { template, settings, name, text } of examples.filter((one) => !isCorrected(one.template))) {
+  for (const { template, settings, name, text } of examples) {
+    const state = emptyState(defaultLease);
+    state.units.set(name, { name, text });
+    const changes = findServiceChanges(createView(state, parseUnit)).map(({ change }) => change);
+    if (!templates.has(template)) {
+      assert.match(changes.join(), "its template is removed");
+      continue;
+    }
+
     const present = renderTemplate(templates.get(template), settings);
+    const isSame = parseUnit(present.name, present.text).hash === parseUnit(name, text).hash;
     const advice = `${template} has changed; if it was unsafe, raise its revision in src/template/revisions.ts`;
-    assert.is(parseUnit(present.name, present.text).hash, parseUnit(name, text).hash, advice);
+    assert.ok(isSame || isCorrected(template), advice);
+    assert.is(/next apply/.test(changes.join()), !isSame, `${template} with ${JSON.stringify(settings)}`);
   }
 });
 

@@ -4,7 +4,7 @@
 import { hooksOf } from "../feature.ts";
 import type { Attachment } from "./attachment.ts";
 import { expandSpecifiers } from "./name.ts";
-import { contextOf, listOf, type Warning } from "./parse-context.ts";
+import { contextOf, isFault, listOf, type Warning } from "./parse-context.ts";
 import type { Unit } from "./unit.ts";
 import { nameAtPath } from "./wanted-files.ts";
 
@@ -137,3 +137,7 @@ export const faultsOfEnvironment = (unit: Unit): Warning[] =>
       code: "fault",
     })),
   );
+
+/** The faults of a unit's own lines, and those of its environment files. */
+export const faultsOf = (unit: Unit | undefined): Warning[] =>
+  unit ? [...unit.warnings.filter(isFault), ...faultsOfEnvironment(unit)] : [];

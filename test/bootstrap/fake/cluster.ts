@@ -33,7 +33,7 @@ export function createCluster(machines: ReadonlyMap<string, FakeMachine>) {
   /** Their Raft addresses by ID. */
   const members = new Map<string, string>();
   const enrolled = new Map<string, object>();
-  const units: object[] = [];
+  const units: { name: string }[] = [];
   let leader: string | undefined;
 
   /** By path. */
@@ -129,6 +129,7 @@ export function createCluster(machines: ReadonlyMap<string, FakeMachine>) {
     "POST maintenance": () => ({}),
     "GET maintenance": () => ({ machines: [] }),
     "GET units": () => ({ units }),
+    "GET snapshot": () => encodeState("fake"),
     "GET events": () => ({ events: [] }),
     "GET ready": () => ({ machines: [], waiting: [] }),
   };
@@ -146,7 +147,7 @@ export function createCluster(machines: ReadonlyMap<string, FakeMachine>) {
     const answer = routes[route]?.(body, id) ?? {};
 
     response.statusCode = !(route in routes) ? 404 : answer["error"] ? 409 : 200;
-    response.end(JSON.stringify(answer));
+    response.end(typeof answer === "string" ? answer : JSON.stringify(answer));
   });
 
   const listening = once(server.listen(0, "127.0.0.1"), "listening");
@@ -174,6 +175,7 @@ export function createCluster(machines: ReadonlyMap<string, FakeMachine>) {
   function encodeState(cluster: string): string {
     const state = { ...emptyState(defaultLease), cluster };
     for (const [id, view] of enrolled) state.machines.set(id, newMachineRecord(state, view));
+    for (const unit of units) state.units.set(unit.name, unit);
 
     return encodeBackup({ state, savedAt: 0, term: 1, index: 1, version: "1.0.0" });
   }

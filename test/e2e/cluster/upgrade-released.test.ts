@@ -1,3 +1,4 @@
+import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { formats } from "../../../src/core/format.ts";
@@ -9,7 +10,7 @@ import { stores } from "../../tools/demo/store.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import { currentVersion } from "../../tools/rig/release.ts";
 import { deployDependentUnits, observeDependentUnits } from "../fixtures/dependent-units.ts";
-import { openFormerRelease, root } from "../fixtures/former-release.ts";
+import { openFormerRelease, root, stateLossLimit } from "../fixtures/former-release.ts";
 import { startOf } from "../fixtures/scene.ts";
 import { createVolumeImage } from "../fixtures/volume-image.ts";
 
@@ -107,6 +108,22 @@ test(`${latest.commit} runs the services`, async () => {
   await deployDependentUnits(former);
   for (const port of [6379, 6380]) startWriter(port);
   await expectNoLoss();
+});
+
+test("a dry run names the services that will behave differently", async () => {
+  const original = readFileSync(clusterFile, "utf8");
+  stateLossLimit(clusterFile);
+  const { warnings } = JSON.parse(await current("bootstrap", clusterFile, "--dry-run", "--json"));
+  writeFileSync(clusterFile, original);
+
+  const about = (unit: string) =>
+    warnings
+      .filter((one) => one.unit === unit)
+      .map(({ message }) => message)
+      .join();
+  assert.match(about(local), "until it has a password");
+  assert.match(about(declared), "to keep its former limit, set MaxDataLoss=60s");
+  assert.equal([about(shared), about(onVolume)], ["", ""]);
 });
 
 let upgradedMs = Number.POSITIVE_INFINITY;

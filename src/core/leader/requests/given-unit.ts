@@ -3,10 +3,10 @@
 import { FlotillaError } from "../../../util/error.ts";
 import type { View } from "../../schedule/view.ts";
 import { type Attachment, dropInMode, isSameFiles, listedName } from "../../unit/attachment.ts";
-import { faultsOfEnvironment } from "../../unit/environment-file.ts";
+import { faultsOf } from "../../unit/environment-file.ts";
 import { hasSameValues } from "../../unit/file.ts";
 import { isLiveChange, isReloadChange } from "../../unit/live-change.ts";
-import { isFault, refuseFaults, type Warning } from "../../unit/parse-context.ts";
+import { refuseFaults } from "../../unit/parse-context.ts";
 import { type GivenFile, parseUnit, parseUnitWith, type Unit } from "../../unit/unit.ts";
 import type { Leader } from "../leader.ts";
 import { mapInTurns } from "./turns.ts";
@@ -56,9 +56,6 @@ export function readGiven(view: View, { name, text, files, filesOf, secretsOf }:
 
 const filesOfUnit = ({ state }: View, name: string): readonly Attachment[] =>
   state.units.get(name)?.files ?? [];
-
-const faultsOf = (unit: Unit | undefined): Warning[] =>
-  unit ? [...unit.warnings.filter(isFault), ...faultsOfEnvironment(unit)] : [];
 
 /**
  * Refuses faults that the cluster does not have yet. A stored unit can thus still be started, scaled and renamed.

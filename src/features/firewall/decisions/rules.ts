@@ -68,7 +68,7 @@ function routedDeclarations(view: View, unit: Unit): string[] {
   );
 }
 
-function networksOf({ catalog }: View, unit: Unit): string[] {
+export function networksOf({ catalog }: View, unit: Unit): string[] {
   if (!isContainer(unit.text) || projectOf(unit) === undefined) return [];
 
   const own = replicaNetworkOf(unit) ?? (/^Network=bridge$/m.test(unit.text) ? "podman" : undefined);
