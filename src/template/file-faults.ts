@@ -21,6 +21,8 @@ export interface Layer {
 interface Context {
   readonly template: Template;
   readonly isShipped: boolean;
+  /** Other templates that the file may serve too. */
+  readonly siblings: readonly Template[];
   /** The names that the rendering reads. */
   readonly used: readonly string[];
   /** The settings from every source. */
@@ -42,14 +44,19 @@ export const findFileFaults = (layer: Layer, context: Context): string[] =>
 function findMisspelling(
   name: string,
   { file, values }: Layer,
-  { template, isShipped, used }: Context,
+  { template, isShipped, siblings, used }: Context,
 ): string[] {
   if (isJinjaFile(template.source)) return [];
 
   const word = name.toLowerCase().replaceAll("-", "_");
   const isNumbered = (other: string): boolean =>
     word !== other && word.replace(/\d/g, "") === other.replace(/\d/g, "");
-  const unset = used.filter((one) => !Object.hasOwn(values, one) && !isNumbered(one));
+
+  // The kind of a backup is no misspelling of bind, but database is one of databases.
+  const isOfSibling = siblings.some(({ parameters }) => Object.hasOwn(parameters, name));
+  const isOtherWord = (other: string): boolean =>
+    isOfSibling && !other.startsWith(word) && !word.startsWith(other);
+  const unset = used.filter((one) => !Object.hasOwn(values, one) && !isNumbered(one) && !isOtherWord(one));
 
   const meant =
     unset.find((one) => one.toLowerCase() === word || (word.length > 2 && isTypoOf(word, one))) ??

@@ -12,7 +12,7 @@ import { expandValues, withReferences } from "./expansion.ts";
 import { findFileFaults, isYaml, type Layer } from "./file-faults.ts";
 import { isJinjaFile } from "./file-name.ts";
 import { mapLeaves, TaggedText, withoutExpansion } from "./file-values.ts";
-import { findTemplate, isShippedFile, readShipped } from "./find.ts";
+import { findTemplate, isShippedFile, listTemplates, readShipped } from "./find.ts";
 import { required } from "./language/values.ts";
 import { type ParsedValues, quoteInexactNumbers, withWholeFloats } from "./numbers.ts";
 import { variablesOf } from "./plain.ts";
@@ -45,8 +45,10 @@ export async function renderArgument(
   const files = await Promise.all([valuesFiles].flat().map((file) => readLayer(template, file)));
   const set = Array.isArray(sets) ? parseSets(sets) : (sets as Settings);
 
+  const siblings = isShipped && files.length > 0 ? await listTemplates() : [];
+
   try {
-    return renderLayers(template, files, set, isShipped);
+    return renderLayers(template, files, set, isShipped, siblings);
   } catch (error) {
     // The user can change the parameters, but not a line of a shipped template.
     if (!isShipped || !hasCode(error, "template-render")) throw error;
@@ -59,6 +61,7 @@ function renderLayers(
   files: readonly Layer[],
   set: Settings,
   isShipped: boolean,
+  siblings: readonly Template[],
 ): Rendering {
   const all = mergeLayers(files, set);
   const isJinja = isJinjaFile(template.source);
@@ -92,7 +95,7 @@ function renderLayers(
   const isOwnNunjucks = !isShipped && !isJinja;
   const faults = [
     ...files.flatMap((one) =>
-      one.hook ? [] : findFileFaults(one, { template, isShipped, used, all, printed }),
+      one.hook ? [] : findFileFaults(one, { template, isShipped, siblings, used, all, printed }),
     ),
     ...(isOwnNunjucks ? findUnescaped(template, settings, rendered.text, printed) : []),
     ...(isOwnNunjucks ? findUnescapedResults(template, settings, rendered.text, printed) : []),

@@ -209,6 +209,24 @@ test("a misspelt key of a values file is refused, unless the file also has the r
   }
 });
 
+test("one values file serves a database and its backup units, although kind resembles bind", async () => {
+  const lines = ["name: app", "bind: [127.0.0.1]", "restore: true", "directory: /a", "repository: /b"];
+  for (const template of ["backup.service", "restore.service"]) {
+    assert.match((await renderArgument(template, [], file("v.yml", lines.join("\n")))).name, /^app-/);
+  }
+
+  assert.is(
+    (await renderArgument("redis.service", [], file("v.yml", "name: app\nkind: redis"))).name,
+    "app.service",
+  );
+
+  // gluster-volume.service has this key, but here it is meant for the list.
+  const error = await renderArgument("postgresql.service", [], file("v.yml", "database: a")).catch(
+    (one) => one,
+  );
+  assert.match(error.message, "did you mean databases?");
+});
+
 test("a shipped template's own refusal is a mistake in the parameters, and names none of its lines", async () => {
   const error = await renderArgument("backup.service", ["directory=/a", "follow=copy.key"]).catch(
     (one) => one,
