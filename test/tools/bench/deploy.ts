@@ -20,7 +20,7 @@ export async function deploy(
   rig: Rig,
   machines: readonly Machine[],
   release: string,
-  more: Readonly<Record<string, string>> = {},
+  more: Readonly<Record<string, unknown>> = {},
 ): Promise<Deployment> {
   const directory = `${rig.directory}/cluster-${machines[0].name}`;
   const cwd = `${directory}/operator`;

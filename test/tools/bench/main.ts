@@ -109,6 +109,8 @@ For rivals, and for idle, idle-services and idle-dataset, which measure only Flo
 For twenty, which compares the working tree with 0.13.0, and its parts, which measure the working tree:
   --release COMMIT  compare with this commit
   --sample S        length of a sample of the copies (default: 40)
+  --ttl S           replace the lease, which a busy host may exceed
+  --seed N          of twenty-power-cuts, whose --runs are its power cuts
   parts: ${Object.keys(twentyParts).join(" ")}
 benchmarks: ${Object.keys(benches).join(" ")}`;
 

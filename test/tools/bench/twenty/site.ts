@@ -24,11 +24,12 @@ export interface Site extends Deployment {
 }
 
 /** Without a commit, it uses the build of the working tree. */
-export async function openSite(commit: string | undefined, say: Bed["say"]): Promise<Site> {
+export async function openSite(commit: string | undefined, { say, scenario }: Bed): Promise<Site> {
   const name = `bench-twenty-${process.pid}`;
   const rig = await openRig({ name, machines: 3, profile: [], packages: poolPackages, say });
   const release = commit === undefined ? checkout : buildCommit(commit, `${rig.directory}/release`);
-  const deployment = await deploy(rig, rig.machines, release, { max_data_loss: "5min" });
+  const lease = scenario.ttlS && { lease: { ttl_ms: 1000 * scenario.ttlS } };
+  const deployment = await deploy(rig, rig.machines, release, { max_data_loss: "5min", ...lease });
 
   const directory = `${deployment.directory}/stores`;
   mkdirSync(directory);

@@ -48,7 +48,7 @@ async function measure(chosen: readonly Step[], former: string | undefined, bed:
   const sampleMs = 1000 * (bed.scenario.sampleS ?? SAMPLE_S);
 
   for (const commit of former === undefined ? [undefined] : [undefined, former]) {
-    const site = await openSite(commit, bed.say);
+    const site = await openSite(commit, bed);
 
     for (const step of chosen.filter(({ column }) => column === undefined || commit === undefined)) {
       await sheet.fill(step.rows, step.column ?? (commit ? `${OWN} ${commit}` : OWN), async () => {
@@ -91,7 +91,7 @@ export const twentyParts: Readonly<Record<string, Bench>> = {
     runs: 20,
     needsMachines: true,
     measure: async (bed) => {
-      const site = await openSite(bed.scenario.release, bed.say);
+      const site = await openSite(bed.scenario.release, bed);
       await cutPower(site, withClock(bed));
       await site.close();
     },
