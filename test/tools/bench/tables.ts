@@ -1,5 +1,6 @@
 import type { Results } from "./results.ts";
 import { rivalTables } from "./rivals/rows.ts";
+import { twentyTable } from "./twenty/rows.ts";
 
 /** The rows of a table, beginning with its header. An empty row begins another table. */
 export type Rows = readonly (readonly string[])[];
@@ -31,19 +32,6 @@ const MEMORY_FAULTS = [
   "leak without earlyoom on two machines",
 ];
 
-const FOOTPRINT_ROLES = ["leader", "follower"];
-
-const FOOTPRINT_FIGURES = [
-  "unreclaimable memory",
-  "PSS of flotillad",
-  "PSS of guards",
-  "PSS of SSH sessions",
-  "CPU of the machine",
-  "CPU of flotillad",
-  "CPU of guards",
-  "CPU of SSH sessions",
-];
-
 const STORIES = {
   "redis-nfs": "Redis in Docker, on shared storage",
   "mariadb-gluster": "MariaDB on Gluster",
@@ -55,11 +43,8 @@ const STORIES = {
 
 /** The tables of docs/reference/benchmarks.md, by the arguments of `just` that measure them. */
 export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
-  "bench rivals --release 1eddae50": (results) =>
-    rivalTables(results, { Flotilla: "Flotilla", "Flotilla 1eddae50": "Flotilla 0.12.0" }, [
-      "Nomad",
-      "Swarm",
-    ]),
+  "bench twenty": twentyTable,
+  "bench rivals": (results) => rivalTables(results, { Flotilla: "Flotilla" }, ["Nomad", "Swarm"]),
   "bench takeover --runs 3": ({ spread, highest }) => [
     HEADER,
     ...[
@@ -178,13 +163,6 @@ export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
     ["Response", "Direct", "Through the mesh"],
     ...["1 kB", "1 MB"].map((size) => [size, spread(`${size}, direct`), spread(`${size}, through the mesh`)]),
   ],
-  "story public-site-mesh": ({ field }) => [
-    HEADER,
-    ["from `apply` to HTTPS on three proxies", `${field("story public-site-mesh", "https")} s`],
-    ["visits that failed in a release and a move", field("story public-site-mesh", "failed_in_planned")],
-    ["disturbance with DNS", `${field("story public-site-mesh", "with_dns")} s`],
-    ["disturbance with a floating IP address", `${field("story public-site-mesh", "with_floating_ip")} s`],
-  ],
   "bench postgresql --runs 3": ({ median, spread }) => [
     ["Manager", "Switchover", "Power cut", "Lost commits"],
     ...["Patroni, default", "Patroni, tuned", "Flotilla, fencing=lease", "Flotilla, fencing=standbys"].map(
@@ -202,43 +180,12 @@ export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
       spread("Flotilla: share of the set-up by hand"),
     ],
   ],
-  "bench dataset-sizes --runs 2": ({ median }) => [
-    ["Database", "Snapshot's pause", "Sent", "Move", "Failover without recovery"],
-    ...["empty", "1 GB", "10 GB"].map((size) => [
-      size,
-      ...["snapshot, longest pause", "snapshot, sent", "move", "failover without recovery"].map((name) =>
-        median(`${size}: ${name}`),
-      ),
-    ]),
-  ],
   "bench pool-cost": ({ median }) => [
     ["Load", "Disk", "Pool", "Ratio"],
     ...["pgbench, 4 clients", "SQLite, 1 row per commit"].map((load) => [
       load,
       ...["on the disk", "in the pool", "pool to disk"].map((name) => median(`${load}: ${name}`)),
     ]),
-  ],
-  "bench copies-restic --runs 2": ({ spread }) => [
-    HEADER,
-    ["failover of 500 MB with restic, without a delay", spread("power cut with 500 MB, downtime")],
-  ],
-  "bench pause --runs 3": ({ spread }) => [
-    ["Database", "Pause with a mirror", "Pause in the pool"],
-    ...["20 MB", "300 MB"].map((size) => [
-      size,
-      spread(`${size} with a mirror`),
-      spread(`${size} in the pool`),
-    ]),
-  ],
-  "bench dataset-replication": ({ median }) => [
-    HEADER,
-    ...[
-      "ten idle datasets: CPU of the source",
-      "one small change: CPU of the source",
-      "one small change: CPU of the standby",
-      "ten changing datasets: journal lines a minute",
-      "ten idle datasets: Raft entries a minute",
-    ].map((name) => [name, median(name)]),
   ],
   "bench dataset-sync --runs 2": ({ median, spread }) => [
     ["Size", "Failover", "Start after the lease bound", "Stall without the secondary"],
@@ -273,9 +220,5 @@ export const tables: Readonly<Record<string, (results: Results) => Rows>> = {
     HEADER,
     ["start of 1,000 units on three machines", spread("start-1000: all active")],
     ["the same with systemctl alone", spread("start-1000: systemd alone")],
-  ],
-  "bench footprint --release 1bcc66e --runs 2": ({ median }) => [
-    ["Measure", "Leader", "Follower"],
-    ...FOOTPRINT_FIGURES.map((name) => [name, ...FOOTPRINT_ROLES.map((role) => median(`${role}: ${name}`))]),
   ],
 };
