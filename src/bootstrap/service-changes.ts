@@ -9,6 +9,7 @@ import { faultsOf } from "../core/unit/environment-file.ts";
 import { parseUnitName } from "../core/unit/name.ts";
 import { isPart, type Unit } from "../core/unit/unit.ts";
 import { allowedNetworks } from "../features/containers/decisions/allowed-networks.ts";
+import { inTermsOf } from "../features/containers/decisions/compose/hints.ts";
 import { projectOf } from "../features/containers/options/compose.ts";
 import { isRecordedJob } from "../features/containers/scripts/job.ts";
 import { isProtected } from "../features/datasets/decisions/data-loss.ts";
@@ -56,7 +57,8 @@ const checkFailover: Check = (view, { name, isTemplate }) => {
     limitMs === 0
       ? "wait for its failed machine"
       : `fail over only if it loses at most ${state.maxDataLoss} of writes`;
-  return `will ${rule}, as max_data_loss says; to keep its former limit, set MaxDataLoss=${formerMs === Infinity ? "infinity" : `${formerMs / 1000}s`}`;
+  const former = formerMs === Infinity ? "infinity" : `${formerMs / 1000}s`;
+  return `will ${rule}, as max_data_loss says; to keep its former limit, set MaxDataLoss=${former}`;
 };
 
 const checkTimer: Check = (view, { name }) =>
@@ -162,5 +164,7 @@ export const findServiceChanges = (view: View): { readonly unit: string; readonl
   storedUnits(view)
     .toSorted((a, b) => a.name.localeCompare(b.name))
     .flatMap((unit) =>
-      checks.flatMap((check) => check(view, unit) ?? []).map((change) => ({ unit: unit.name, change })),
+      checks
+        .flatMap((check) => check(view, unit) ?? [])
+        .map((change) => ({ unit: unit.name, change: inTermsOf(unit, change) })),
     );

@@ -87,6 +87,7 @@ test("names the services of the latest release's cluster that will behave differ
     waiting.map((line) => line.split(".")[0]),
     ["diary", "ledger", "notes", "redis", "shop"],
   );
+  assert.match(waiting.at(-1), /set x-flotilla.max_data_loss: 300s$/);
 });
 
 test("names timers, routed ports, corrected templates and a project's bind mount", () => {
@@ -102,7 +103,7 @@ test("names timers, routed ports, corrected templates and a project's bind mount
   assert.match(warningsOf(release090, "5min").join("\n"), /^photos-web.service will not leave .*x-flotilla/m);
 });
 
-test("names faults and a backup that nothing restores, but no unit whose owner has taken the step", () => {
+test("names faults, replicas and a backup that nothing restores, but no unit whose owner has taken the step", () => {
   const unit = (...lines: string[]) => `[Service]\nExecStart=/bin/x\n${lines.join("\n")}\n`;
   const added = {
     "new-a@.service": unit("[X-Flotila]", "Exclusive=yes"),
@@ -112,6 +113,7 @@ test("names faults and a backup that nothing restores, but no unit whose owner h
       "Type=oneshot\nEnvironment=BACKUP_DIRECTORY=/srv/b",
       "[X-Fleet]\nMachineOf=new-b.service\n[X-Flotilla]\nBackup=new-b.service",
     ),
+    "new-c@.service": unit("[Unit]", "X-ComposeProject=new", "X-ComposeService=c"),
     "new-cache.service": unit("StateDirectory=cache", "[X-Flotilla]", "MaxDataLoss=infinity"),
     "new-pinned.service": unit("StateDirectory=pinned", "[X-Fleet]", `MachineID=${"a".repeat(32)}`),
     "new-open.service": unit("IPAddressAllow=any", "[X-Flotilla]", "Port=http:81", "Route=open.example.com"),
@@ -122,6 +124,7 @@ test("names faults and a backup that nothing restores, but no unit whose owner h
     warningsOf(latest, "5min", added).filter((line) => line.startsWith("new-")),
     /^new-a@.service will keep running, but its next change is refused .*new-a@.service:\d.*X-Flotilla/,
     /^new-b.service will wait for its failed machine, because no unit restores its backup/,
+    /^new-c@.service will get a network of its own/,
   );
 });
 
