@@ -100,7 +100,7 @@ export async function referencePages(): Promise<Record<string, string>> {
     ),
     "templates.md": page(
       "Shipped templates",
-      "`flotillactl templates NAME` prints the same text. See [Use templates](../guides/templates.md) for usage and parameter types.",
+      "`flotillactl templates NAME` prints the same text. See [Use templates](../guides/templates.md), and the [types of parameters](template-language.md#types).",
       ...describeTemplates(await listTemplates()),
     ),
   };

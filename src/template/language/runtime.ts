@@ -57,7 +57,7 @@ export interface Host {
   warn(message: string): void;
 }
 
-const REFERENCE = "docs/guides/templates.md lists what is available";
+const REFERENCE = "docs/reference/template-language.md lists what is available";
 const childScope = (parent: Scope): Scope => ({ names: new Map(), parent });
 
 function range(...args: unknown[]): number[] {
