@@ -41,7 +41,7 @@ const variables = [withoutContexts, ...connect.text.match(/^export .*/gm)].join(
 const asColleague = (text: string, more = {}): Promise<string> => run(`${variables}; ${text}`, more);
 const admin = "flotillactl --token-file anna/admin";
 
-test("the README's commands work for a user with sudo on the only machine", async () => {
+test("the tutorial's commands work for a user with sudo on the only machine", async () => {
   await onServer(`flotillactl init ops@${server.address} --yes`);
   await onServer("flotillactl bootstrap cluster.toml", { expect: "now works on this host" });
   await onServer("flotillactl apply app", { expect: "store.service launched" });

@@ -11,21 +11,28 @@ skipFileIf(rigAvailable());
 const rig = await openPodmanRig({ name: "test-readme", machines: 3, packages: poolPackages });
 useOwnPodmanStorage(rig);
 
+const composeFile = `services:
+  db:
+    build: .
+    volumes: ["data:/data"]
+volumes:
+  data:
+`;
+
 test("the commands of the README work as written", async () => {
   const { home, follow } = await openReader(rig);
   mkdirSync(`${rig.storage.directory}/data`);
   await packRedis(rig.machines[0], "/srv/nas/root.tar");
 
-  const [bootstrap, ...steps] = stepsOfPage("../README.md");
-  await follow([bootstrap]);
   cpSync(`${checkout}/units`, `${home}/units`, { recursive: true });
   cpSync(`${rig.storage.directory}/root.tar`, `${home}/shop/root.tar`);
+  writeFileSync(`${home}/shop/compose.yaml`, composeFile);
 
   writeFileSync(
     `${home}/shop/Dockerfile`,
     'FROM scratch\nADD root.tar /\nCMD ["redis-server", "--dir", "/data", "--appendonly", "yes"]\n',
   );
-  await follow(steps);
+  await follow(stepsOfPage("../README.md"));
 });
 
 test.run();
