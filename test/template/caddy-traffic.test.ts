@@ -198,9 +198,33 @@ test("X-Forwarded-For is accepted only from trusted proxies", async () => {
   );
 });
 
-test("with the guide's directive, a visitor cannot forge the address that a CDN passes on", async () => {
-  const guide = readFileSync(new URL("../../docs/guides/ingress.md", import.meta.url), "utf8");
-  const [directive] = /request_header X-Forwarded-For [^"]+/.exec(guide);
+const readPage = (page: string): string =>
+  readFileSync(new URL(`../../docs/${page}`, import.meta.url), "utf8");
+
+/** The directives in the guide's block that contains `word`. */
+function directivesOfGuide(word: string): string[] {
+  const block = readPage("guides/ingress.md")
+    .split("```")
+    .find((text) => text.startsWith("toml") && text.includes(word));
+  return block.match(/(?<=^ *").*(?=",$)/gm);
+}
+
+test("the guide's directives protect and close one host, and leave the others alone", async () => {
+  const { address } = await startApplication("a");
+  const [staging, closed, other] = ["staging", "www", "other"].map((name) => `http://${name}.example.org`);
+  const declared = { [staging]: [address], [closed]: [address], [other]: [address], "http://down.test": [] };
+  const directives = ["@staging", "@closed", "@down"].flatMap(directivesOfGuide);
+  const { ask } = await startProxy({ directives }, {}, { declared, retryMs: 100 });
+
+  assert.is(await ask(staging), "401");
+  assert.is(await ask(staging, { auth: "admin:secret" }), "200 a");
+  assert.is(await ask(closed), "503 <h1>We will be back at noon</h1>");
+  assert.is(await ask(other), "200 a");
+  assert.is(await ask("http://down.test"), "503 We will be back soon");
+});
+
+test("with the manual's directive, a visitor cannot forge the address that a CDN passes on", async () => {
+  const [directive] = /request_header X-Forwarded-For [^"]+/.exec(readPage("reference/proxy.md"));
   const { address, requests } = await startApplication("a");
 
   const { ask } = await startProxy(
