@@ -69,7 +69,7 @@ export const untilAllCopied = (site: Site, layout = PRODUCT): Promise<unknown> =
   Promise.all(site.stores.map((store) => untilCopied(site, store, { layout })));
 
 /** Runs `during`, and returns the share of a core in percent and the MB written a second, of all machines together. */
-export async function usageOf({ rig }: Site, during: () => Promise<unknown>): Promise<number[]> {
+async function usageOf({ rig }: Site, during: () => Promise<unknown>): Promise<number[]> {
   const before = rig.machines.map(readCounters);
   await during();
   const after = rig.machines.map(readCounters);
@@ -102,12 +102,29 @@ export async function sampleCopies(site: Site, sampleMs: number, layout = PRODUC
   return [...usage, median, max];
 }
 
-/** The same for plain-loop.sh. The product's own copies must be rare meanwhile. */
+/** Even with a long interval, each service is copied once soon after its start. */
+async function untilFirstCopiesEnd({ rig }: Site): Promise<void> {
+  const running = ["systemctl", "list-units", "--no-legend", "--state=activating", "flotilla-backup@*"];
+  await sleep(SETTLE_MS);
+
+  for (const machine of rig.machines) {
+    await waitUntil(WAIT_LIMIT_MS, "no copy runs", async () => (await machine.exec(...running)) === "");
+  }
+}
+
+/** The usage between the copies of a long interval. */
+export async function sampleRest(site: Site, sampleMs: number): Promise<number[]> {
+  await untilFirstCopiesEnd(site);
+  return usageOf(site, () => sleep(sampleMs));
+}
+
+/** Like `sampleCopies`, for plain-loop.sh. The services must have a long interval. */
 export async function sampleLoop(site: Site, sampleMs: number): Promise<number[]> {
   const { machines, storage, keyFile, knownHostsFile } = site.rig;
   copyFileSync(new URL("plain-loop.sh", import.meta.url), `${storage.directory}/plain-loop.sh`);
   copyFileSync(keyFile, `${storage.directory}/loop.key`);
   copyFileSync(knownHostsFile, `${storage.directory}/loop.key.hosts`);
+  await untilFirstCopiesEnd(site);
 
   try {
     for (const { unit, dataset, home } of site.stores) {

@@ -1,13 +1,12 @@
 // `just bench twenty`: twenty services with data. docs/reference/benchmarks.md has the method.
 
 import { loadavg } from "node:os";
-import { setTimeout as sleep } from "node:timers/promises";
 import { hasBtrfs } from "../../../e2e/fixtures/local-disks.ts";
 import type { Bed, Bench } from "../bench.ts";
 import { withClock } from "../rivals/rivals.ts";
 import type { Row } from "../rivals/rows.ts";
 import { openSheet } from "../rivals/sheet.ts";
-import { sampleCopies, sampleLoop, usageOf } from "./copies.ts";
+import { sampleCopies, sampleLoop, sampleRest } from "./copies.ts";
 import { changeAll, cutStandby, drain, listData, rebootAll } from "./operations.ts";
 import { cutPower } from "./power-cuts.ts";
 import { FORMER, LOOP, OWN, rows } from "./rows.ts";
@@ -27,12 +26,7 @@ interface Step {
 const steps = {
   default: { rows: rows.default, measure: sampleCopies },
   second: { rows: rows.second, interval: "1s", measure: sampleCopies },
-  none: {
-    rows: rows.none,
-    interval: "1h",
-    column: OWN,
-    measure: (site, sampleMs) => usageOf(site, () => sleep(sampleMs / 2)),
-  },
+  none: { rows: rows.none, interval: "1h", column: OWN, measure: sampleRest },
   loop: { rows: rows.second, interval: "1h", column: LOOP, measure: sampleLoop },
   apply: { rows: rows.apply, measure: changeAll },
   drain: { rows: rows.drain, measure: drain },
