@@ -2,6 +2,7 @@
 // generates from those: a restore unit that runs before the service, a backup unit, and a timer. This file writes their
 // text, with one `Method` for each kind of destination. Start at `derivedUnitsFor`.
 
+import { hash } from "node:crypto";
 import { type GivenFile, parseUnitWith, type Unit } from "../../../core/unit/unit.ts";
 import { parentPath } from "../../../core/unit/values.ts";
 import { quote, quoteExec } from "../../../template/filter.ts";
@@ -65,7 +66,10 @@ export function derivedUnitsFor(
     unit(names.restore, restoreText(name, stored, restoreUnit), restoreUnit.files),
     unit(names.backup, backupText(name, name, stored, data.intervalMs, method) + login, method.files),
     // The first run comes at once, because a failover needs a snapshot.
-    unit(names.timer, timerText(name, 3, intervalMs)),
+    unit(
+      names.timer,
+      timerText(name, 3, intervalMs, method.isFrequent ? phaseOf(name, intervalMs) : undefined),
+    ),
   ];
 
   if (data.archiveMs === undefined) return units;
@@ -334,14 +338,26 @@ ${method.isFrequent ? frequentLines(service) : conditionLine(service)}
 ${method.backup}
 `;
 
-export const timerText = (service: string, firstS: number, intervalMs: number): string => `[Unit]
+/**
+ * The time from the first run to the second, after which the interval applies. A failover starts many timers at once, and their runs
+ * would otherwise compete for ever.
+ */
+const phaseOf = (service: string, intervalMs: number): number =>
+  Math.ceil((hash("sha256", service, "buffer").readUInt32BE() / 2 ** 32) * intervalMs);
+
+export const timerText = (
+  service: string,
+  firstS: number,
+  intervalMs: number,
+  phaseMs?: number,
+): string => `[Unit]
 Description=Backup schedule of ${service}
 DefaultDependencies=no
 StopWhenUnneeded=yes
 StartLimitIntervalSec=0
 
 [Timer]
-OnActiveSec=${firstS}
+OnActiveSec=${firstS}${phaseMs === undefined ? "" : `\nOnActiveSec=${1000 * firstS + phaseMs}ms`}
 OnUnitActiveSec=${Math.round(intervalMs)}ms
 AccuracySec=100ms
 `;
