@@ -84,6 +84,9 @@ for (const name of ["btrfs", "restic"]) {
       assert.match(listing, /snapshots/, "the replica is served although /run is full");
     }
 
+    const kept = `${withKey} -S /run/kept-${name} ${standby.address}`;
+    await home.exec("systemd-run", "--collect", "--service-type=forking", "ssh", "-fNM", ...kept.split(" "));
+
     assert.is(await shell(home, "redis-cli SET k last"), "OK");
     await expect("move", service, third.address);
     assert.is(await shell(third, "redis-cli GET k"), "last");
@@ -92,6 +95,8 @@ for (const name of ["btrfs", "restic"]) {
     await waitUntil(30_000, "the former key is revoked", async () =>
       /Permission denied/.test(await ssh(standby, "true")),
     );
+
+    assert.match(await shell(home, `ssh -n ${kept} btrfs all list_names`), /this key has been revoked/);
 
     await expect("move", service, standby.address);
     await nextCopy(scene, service);

@@ -57,7 +57,7 @@ export function installGrants(context: LeaderContext): Grants {
     );
 
   const install = async (machine: string, { link, grants }: Installation): Promise<void> => {
-    if (grants.length > 0) await link.writeFiles(accessFiles(grants));
+    await link.writeFiles(accessFiles(grants));
     await link.authorizeReplication(grants);
     installed.set(machine, { link, grants });
   };

@@ -1,5 +1,5 @@
 #!/bin/bash
-# The forced command of every replication key, on the standby: replica-access.sh GRANT ORIGINAL_COMMAND.
+# The forced command of every replication key, on the standby: replica-access.sh GRANT ORIGINAL_COMMAND [KEY].
 # The file GRANT names the dataset's directory and its restic repository. The client controls only ORIGINAL_COMMAND.
 set -euo pipefail
 here=${0%/*}
@@ -12,6 +12,9 @@ fail() {
   logger -t flotilla-replication -- "$1"
   exit 1
 }
+
+# sshd checks a key only at the login, and a connection may be kept for months.
+[[ -z ${3:-} || $(<"$here/keys") = *"$3"* ]] || fail "this key has been revoked"
 
 need_repository() { [ -n "$repository" ] || fail "this dataset has no restic repository"; }
 

@@ -2,7 +2,7 @@
 // dataset, read the free space of the pool, and authorize the keys with which other machines replicate to this one.
 // Each function runs a shell script and parses its output.
 
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import type { LeaderContext } from "../../../core/leader/context.ts";
 import type { MachineController } from "../../../core/leader/machines/controller.ts";
 import type { MachineFile } from "../../../core/lease/machine-files.ts";
@@ -256,11 +256,21 @@ export function watchPool(
 /** In /run, so that after a reboot no key works until a leader has granted it again. */
 const accessDirectory = `${runDirectory}/replication`;
 
-/** Unit names may contain backslashes, which authorized_keys and the login shell would each interpret. */
-const idOf = ({ unit }: Grant): string => createHash("sha256").update(unit).digest("hex").slice(0, 32);
+const digestOf = (text: string): string => hash("sha256", text).slice(0, 32);
 
-/** The files that the forced command of these grants needs. */
+/** Unit names may contain backslashes, which authorized_keys and the login shell would each interpret. */
+const idOf = ({ unit }: Grant): string => digestOf(unit);
+
+/** The files that the forced command of these grants needs. Without grants, it must still learn that all keys are revoked. */
 export const accessFiles = (grants: readonly Grant[]): MachineFile[] => [
+  ...(grants.length > 0 ? grantFiles(grants) : []),
+  {
+    path: `${accessDirectory}/keys`,
+    text: grants.flatMap(({ keys }) => keys.map((key) => `${digestOf(key)}\n`)).join(""),
+  },
+];
+
+const grantFiles = (grants: readonly Grant[]): MachineFile[] => [
   { path: `${accessDirectory}/replica.sh`, text: programText("replica") },
   {
     path: `${accessDirectory}/replica-access.sh`,
@@ -283,7 +293,8 @@ export async function authorizeReplication(connection: Connection, grants: reado
     ]).join(" ");
 
     return grant.keys.map(
-      (key) => `restrict,command="${command} \\"$SSH_ORIGINAL_COMMAND\\"" ${key} flotilla-replication`,
+      (key) =>
+        `restrict,command="${command} \\"$SSH_ORIGINAL_COMMAND\\" ${digestOf(key)}" ${key} flotilla-replication`,
     );
   });
 
