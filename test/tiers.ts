@@ -85,7 +85,7 @@ export const ciRigFiles = inFolder(
   `cluster/two-machines failover/outage storage/replica-set power/compose cluster/bootstrap
   units/repair storage/pool-scripts backups/declared-backup docs/readme cluster/upgrade-released docs/tutorial machine/machine
   cluster/restore cluster/security
-  storage/comparison-scripts machine/durable-copies failover/lease failover/leader-change power/sync`,
+  storage/pool-pause storage/comparison-scripts machine/durable-copies failover/lease failover/leader-change power/sync`,
 );
 
 /** `just ci` also runs these, in this order, on one cluster. */

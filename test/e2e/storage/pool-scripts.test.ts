@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { btrfsScript } from "../../../src/features/datasets/scripts/program.ts";
@@ -303,6 +303,80 @@ test("unchanged data are sent to a new standby, and to one that has lost them", 
 
   host("ln -sf /bin/false ssh");
   assert.is.not(attempt("home", `BACKUP_COPY=2 ${frequentRun}`).status, 0);
+});
+
+/** Returns the names of the requests that the standby has received since the last call. */
+function takeRequests() {
+  const requests = readFileSync(`${root}/requests`, "utf8");
+  rmSync(`${root}/requests`);
+  return requests.match(/(?<=^btrfs\S* \S+ )\w+/gm).join(" ");
+}
+
+function changeAndCheck(text, variables = "") {
+  change(`echo ${text} >file`);
+  check(variables);
+  assert.is(on("standby", `cat ${LATEST}/file`), `${text}`);
+  return takeRequests();
+}
+
+test("a routine copy is one request, unless the standby is not as the last run left it", () => {
+  withoutSystemd();
+  assert.is(changeAndCheck(1), "list_names receive finish");
+  assert.is(changeAndCheck(2), "append");
+
+  on("standby", `mkdir ${COPIES}/000000000005_1_1_2020-01-01T00:00:00.000Z_abc_other`);
+  assert.is(changeAndCheck(3), "append list_names receive finish");
+  assert.match(snapshots("standby").at(-1), /^0+6_/);
+
+  on("standby", `directories.sh delete ${DATA} ${COPIES} 0`);
+  assert.is(changeAndCheck(4), "append list_names receive finish");
+  assert.is(changeAndCheck(5, "BACKUP_COPY=2"), "list_names receive finish");
+
+  change("mknod device c 1 3");
+  changeAndCheck(6, "BACKUP_COPY=2");
+  assert.is(changeAndCheck(7, "BACKUP_COPY=2"), "append");
+  expectReplicated();
+});
+
+test("routine copies are pruned together, and pins reach the standby first", () => {
+  withoutSystemd();
+  changeAndCheck(1);
+
+  const variables = `BACKUP_KEEP=2 BACKUP_PINNED=${snapshots("home")[0].split("_")[4]}`;
+  const sameMinute = `date() { command date -d 2020-01-01 "$@"; }; export -f date; ${variables}`;
+  for (let version = 2; version <= 9; version++) assert.is(changeAndCheck(version, sameMinute), "append");
+
+  for (const machine of machines) assert.equal(versions(machine), ["1", "7", "8", "9"]);
+});
+
+test("a stream that ends early is no snapshot, wherever it is cut", () => {
+  save();
+  const [parent] = snapshots("home");
+  change(
+    `echo new >file; btrfs subvolume snapshot -r . ${POOL}/data; btrfs -q send -p ${LATEST} ${POOL}/data >${root}/stream`,
+  );
+
+  // The header has 17 bytes, and the command that ends the stream has 10.
+  const append = (bytes) =>
+    attempt("home", `head -c ${bytes} ${root}/stream | ssh root@standby btrfs 20 append 2 ${parent} 0:`)
+      .status;
+
+  for (const bytes of [0, 17, -20, -10, -1]) {
+    assert.is.not(append(bytes), 0, `${bytes}`);
+    assert.equal(snapshots("standby"), [parent]);
+  }
+
+  assert.is(append("1M"), 0);
+  expectReplicated();
+});
+
+test("a connection that was opened with a revoked key is refused", () => {
+  const request = `${root}/replica-access.sh key "btrfs 20 list_names" 0123`;
+  host("echo 0123 >keys");
+  on("standby", request);
+
+  host("echo 4567 >keys");
+  assert.match(attempt("standby", request).stderr, "this key has been revoked");
 });
 
 test("history thins out to hours and days", () => {

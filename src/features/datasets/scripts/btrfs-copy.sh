@@ -2,7 +2,7 @@
 # Replicates snapshots of a btrfs subvolume to a standby machine.
 #
 #   btrfs-copy.sh save | snapshot | restore | list | size ID | fetch ID DIRECTORY | trim PERCENT [NAME]
-#   btrfs-copy.sh serve KEEP FUNCTION [NAME [PARENT]]   on the standby, for a restricted key
+#   btrfs-copy.sh serve KEEP FUNCTION [ARGUMENT...]   on the standby, for a restricted key
 #
 # The cluster sets the standby machine (BACKUP_HOST; empty if it is this machine), and the number of the standby assignment
 # (BACKUP_COPY). A snapshot has the same path on every machine: DIRECTORY.copies/SERIAL_STAY_COPY_TIME_ID_HOST_STAMP/data. The serial
@@ -36,9 +36,9 @@ need_btrfs() {
   command -v btrfs >/dev/null || fail backup-no-btrfs "the btrfs command is not installed on $HOSTNAME: install btrfs-progs"
   until [ -e "$path" ]; do path=$(dirname "$path"); done
   [ "$(stat -f -c %T "$path")" = btrfs ] || fail backup-no-btrfs "$path on $HOSTNAME is not on a btrfs file system"
-  mkdir -p -m 700 "$copies"
+  [ -d "$copies" ] || mkdir -p -m 700 "$copies"
   # A service that can write to the parent directory must not choose where root reads and writes snapshots.
-  [ "$(stat -c %u "$copies")" = 0 ] || fail backup-link "$copies on $HOSTNAME does not belong to root"
+  [[ -O $copies && ! -L $copies || $(stat -c %u "$copies") = 0 ]] || fail backup-link "$copies on $HOSTNAME does not belong to root"
   has_btrfs=yes
 }
 
@@ -50,14 +50,15 @@ list_names() { # [PINS]. Oldest first. This is the first request of a run, so th
 }
 
 @SHARED_FUNCTIONS@
-remove() { # PATH. The leader may be deleting the same snapshot.
-  local path
+remove() { # PATH... The leader may be deleting the same snapshots.
+  local path part subvolumes=()
   # A stream can leave links beside its subvolume.
-  for path in "$1"/[0-9]*; do [ -L "$path" ] || remove "$path"; done
+  for path; do for part in "$path"/[0-9]*; do [ -L "$part" ] || remove "$part"; done; done
   {
     flock 8
-    ! is_subvolume "$1/data" || btrfs subvolume delete "$1/data" >/dev/null
-    rm -rf --one-file-system "$1"
+    for path; do ! is_subvolume "$path/data" || subvolumes+=("$path/data"); done
+    ((${#subvolumes[@]} == 0)) || btrfs subvolume delete "${subvolumes[@]}" >/dev/null
+    rm -rf --one-file-system "$@"
   } 8<"$copies"
 }
 
@@ -84,14 +85,14 @@ receive() { # NAME [PARENT]. The status is 96 for a device file, 97 without room
   [ -n "${is_restore:-}" ] || ! is_in_pool || gate=(admit "$parent")
   make_room_for_stream "$parent"
   [ -z "${2:-}" ] || [ -d "$copies/$2/data" ] || return 98
-  [ -z "${2:-}" ] || alias_parent "$2" "$alias"
+  [[ -z ${2:-} || -n ${is_parent_received:-} ]] || alias_parent "$2" "$alias"
   # In a system container, root may also inherit the capability. Earlier releases let devices through there, and those snapshots
   # must still be restored.
   [ -n "${is_restore:-}" ] || drop+=(--inh-caps=-mknod)
   # The stream comes from another machine: it must not write outside this directory, nor to a device that it creates.
   errors=$({ "${gate[@]}" | flock "$copies/.$1" setpriv "${drop[@]}" btrfs -q receive --chroot -e "$copies/.$1"; } 2>&1) ||
     status=$?
-  remove "$alias"
+  [ ! -e "$alias" ] || remove "$alias"
   if [ $status = 0 ]; then
     [ ! -L "$copies/refused" ] || rm "$copies/refused"
     [[ $errors != *"deleting snapshot"* ]] || echo "$errors" >&2
@@ -115,8 +116,22 @@ finish() { # NAME [PINS]. A snapshot with its final name is complete, even after
   [ -z "$keep" ] || prune
 }
 
-forget() { # NAME. A snapshot that is being read stays until a later run.
-  if flock -n "$copies/$1" mv -T "$copies/$1" "$copies/.$1"; then remove "$copies/.$1"; fi
+# append NAME PARENT PINS is a whole run in one request, for a sender whose last run has brought PARENT. Its status is 95 if that is
+# not the latest snapshot, so that NAME might not be either. btrfs receive fails unless it reads the end of the stream.
+append() {
+  local paths=("$copies"/[0-9]*)
+  [ "${paths[*]: -1}" = "$copies/$2" ] || return 95
+  note_pins "$3"
+  is_parent_received=yes receive "$1" "$2"
+  if is_pruning_due "$1"; then finish "$1"; else keep='' finish "$1"; fi
+}
+
+is_pruning_due() { ((10#${1%%[^0-9]*} % 8 == 0)); } # NAME. Several snapshots cost little more to delete than one.
+
+forget() { # NAME... A snapshot that is being read stays until a later run.
+  local name paths=()
+  for name; do ! flock -nF "$copies/$name" mv -T "$copies/$name" "$copies/.$name" || paths+=("$copies/.$name"); done
+  ((${#paths[@]} == 0)) || remove "${paths[@]}"
 }
 
 # The pool also keeps the last snapshot of each recent minute, hour and day. Only periods that have a snapshot count, so neither an
@@ -130,9 +145,10 @@ expired_names() {
 }
 
 prune() {
-  local name pinned
+  local name pinned names=()
   pinned=$(pinned_names) || return
-  for name in $(expired_names); do [[ $pinned = *"$name"* ]] || forget "$name"; done
+  for name in $(expired_names); do [[ $pinned = *"$name"* ]] || names+=("$name"); done
+  forget "${names[@]}"
 }
 
 hold() { # NAME
@@ -154,7 +170,20 @@ pack() { # NAME. btrfs verifies the checksums of all data that it reads.
   tar -c --sparse --numeric-owner -C "$copies/$1/data" .
 }
 
-[[ -n ${BACKUP_RESTRICTED:-} || ${1:-} = serve ]] || functions=$(declare -f)
+# Units keep their own copy of this script, so later releases must still serve these requests.
+serve() {
+  local request='^(all|[1-9][0-9]*) (list_names|receive|append|finish|send|measure|pack|expect_room|hold)( [0-9][0-9A-Za-z_:.-]*){0,3}$'
+  [[ $* =~ $request ]] && [[ $2 = list_names || $# -ge 3 ]] || fail backup-store-denied "not a replication request"
+  keep=${1#all}
+  need_btrfs
+  "$2" "${3:-}" "${4:-}" "${5:-}"
+  # The ctime of a snapshot says until when it was current: see replica_end in replica-check.sh.
+  [ "$2" != hold ] || touch -ac "$copies/$3"
+}
+
+if [ "${1:-}" = serve ]; then "$@"; exit; fi
+
+[ -n "${BACKUP_RESTRICTED:-}" ] || functions=$(declare -f)
 
 # These functions run on the machine of the service.
 
@@ -200,7 +229,7 @@ at_keeper() { # FUNCTION ARGUMENT... Runs the function as root on the standby.
   if [ -n "${BACKUP_RESTRICTED:-}" ]; then
     local request=("${keep:-all}" "$@")
     # A stream needs no answer, and so no mark before it.
-    if [ "$1" = receive ]; then
+    if [[ $1 = receive || $1 = append ]]; then
       ssh "${options[@]}" $BACKUP_HOST btrfs "${request[@]}" >/dev/null
     else
       ssh -n "${options[@]}" $BACKUP_HOST btrfs-marked "${request[@]}" | skip_login_output || return 1
@@ -260,7 +289,7 @@ need_subvolume() {
   # The root of a subvolume has the inode 256.
   [ "$(stat -c %i "$directory")" = 256 ] ||
     fail backup-no-subvolume "$directory is not a btrfs subvolume: to convert it, see docs/guides/local-disks.md"
-  ! mountpoint -q "$directory" || fail backup-no-subvolume "$directory is a mount point: use a subdirectory instead"
+  ! may_have_mounts || ! mountpoint -q "$directory" || fail backup-no-subvolume "$directory is a mount point: use a subdirectory instead"
 }
 
 # While runs fail, the snapshots on this machine retain ever more overwritten data. Without the last one, the next transfer is a
@@ -294,11 +323,11 @@ capture() { # Takes the snapshot $name, which stays incomplete. Sets $paused.
   # The snapshot must write all cached changes, so most of them are written before the pause.
   case ${BACKUP_STOPPED:-}:${BACKUP_KIND:-files}:${BACKUP_MOUNTS:-} in
     yes:*) ;;
-    *:files:* | *:freeze:* | *:*:*:*) [ -z "${BACKUP_TAG:-}" ] || { sync -f "$directory"; pause; } ;;
+    *:files:* | *:freeze:* | *:*:*:*) [ -z "${BACKUP_TAG:-}" ] || { [ -n "${is_flushed:-}" ] || sync -f "$directory"; pause; } ;;
   esac
   take_snapshot "$directory" "$copies/.$name"
-  paused=$(resume)
-  exec 6>&-
+  resume
+  is_flushed=
   [[ -z $paused || -n ${BACKUP_FREQUENT:-} ]] || echo "$paused"
   note_snapshot "$name"
   [ ! -e "$copies/.$name/1" ] || { merge_nested "$copies/.$name"; note_inode_clashes "$copies/.$name"; }
@@ -314,17 +343,39 @@ snapshot() {
   need_subvolume
   refuse_mounts
   read_placement "$directory"
+  trap thaw EXIT
   choose_name "$(list_names | tail -n 1 | cut -d_ -f1)" "$placement" 0
   capture >&2
   keep='' finish "$name" "0:${BACKUP_PINNED:-}"
   cut -d_ -f5 <<<"$name"
 }
 
+capture_after() { # LAST_NAME
+  choose_name "${1%%_*}" "$stay" "$BACKUP_COPY"
+  advance_stamp 0
+  name+=${series:+_$series-$stamp_time}
+  capture
+}
+
+append_snapshot() { # PARENT. Sets $status to that of the request, so that any other failure still ends the run.
+  capture_after "$1"
+  send_paced ".$name" "$1" | at_keeper append "$name" "$1" "$pins" || status=$?
+  [ $status != 97 ] || { echo "$name" >"$BACKUP_LOCK.refused"; exit $status; }
+}
+
+negotiate_snapshot() {
+  local theirs
+  list_over_kept_connection "$pins" || theirs=$(at_keeper list_names "$pins") || { renew_connection; theirs=$(at_keeper list_names "$pins"); }
+  capture_after "$({ list_names; echo "$theirs"; } | sort | tail -n 1)"
+  transfer push "$name" "$theirs"
+  at_keeper finish "$name" "$pins"
+}
+
 save() {
-  local theirs serial stay name began paused
+  local theirs stay name began paused parent= status=0
   # A standby accepts only arguments that begin with a digit.
   local pins=0:${BACKUP_PINNED:-}
-  [ -z "${BACKUP_FREQUENT:-}" ] || { check_preconditions; : >"$BACKUP_LOCK.current"; }
+  [ -z "${BACKUP_FREQUENT:-}" ] || { check_preconditions; read_parent; : >"$BACKUP_LOCK.current"; }
   expect_no_link "$directory"
   need_btrfs
   note_pins "$pins"
@@ -333,8 +384,7 @@ save() {
   expect_paths_mounted
   # A stopped service is down until this run ends, so pruning can wait.
   [ "${BACKUP_STOPPED:-}" != yes ] || keep=
-  # Closing descriptor 6 ends a pause.
-  trap 'exec 6>&-; release_space' EXIT
+  trap 'thaw; release_space' EXIT
   read_placement "$directory"
   [ -e "$marker" ] || fail backup-stale "$directory has no placement marker"
   stay=$placement
@@ -342,23 +392,18 @@ save() {
   await_start "$stay"
   began=${EPOCHREALTIME/./}
   keep_connection
-  list_over_kept_connection "$pins" || theirs=$(at_keeper list_names "$pins")
-  serial=$({ list_names; echo "$theirs"; } | sort | tail -n 1 | cut -d_ -f1)
-  choose_name "$serial" "$stay" "$BACKUP_COPY"
-  advance_stamp 0
-  name+=${series:+_$series-$stamp_time}
-  capture
-  transfer push "$name" "$theirs"
-  at_keeper finish "$name" "$pins"
+  [ -z "$parent" ] || append_snapshot "$parent"
+  [[ -n $parent && $status = 0 ]] || { parent=; negotiate_snapshot; }
   trap - EXIT
   settle_stamp 0
-  if [ "${BACKUP_STOPPED:-}" = yes ]; then
-    # The local snapshot only makes a later transfer shorter.
-    mv -T "$copies/.$name" "$copies/$name"
-    return
-  fi
+  # The local snapshot only makes a later transfer shorter. The next snapshot commits its name, if nothing else has.
+  mv -T "$copies/.$name" "$copies/$name"
+  [ "${BACKUP_STOPPED:-}" != yes ] || return 0
   # This machine prunes last, and both keep at least two snapshots, so they share a snapshot even if a run is interrupted.
-  finish "$name" "$pins"
+  if [ -z "$parent" ] || is_pruning_due "$name"; then
+    sync -f "$copies"
+    [ -z "$keep" ] || prune
+  fi
   # The service may need much room at once, so the snapshots that the standby also has are deleted early.
   if is_short_of 50; then
     # The standby may have deleted some during the transfer.
@@ -436,18 +481,8 @@ list() { # in the JSON format of restic snapshots
     END { print "]" }'
 }
 
-# Units keep their own copy of this script, so later releases must still serve these requests.
-serve() {
-  local request='^(all|[1-9][0-9]*) (list_names|receive|finish|send|measure|pack|expect_room|hold)( [0-9][0-9A-Za-z_:.-]*){0,2}$'
-  [[ $* =~ $request ]] && [[ $2 = list_names || $# -ge 3 ]] || fail backup-store-denied "not a replication request"
-  keep=${1#all}
-  need_btrfs
-  "$2" "${3:-}" "${4:-}"
-  [ "$2" != hold ] || note_confirmation "$3"
-}
-
 case ${1:-} in
-  serve | trim) "$@" ;;
+  trim) "$@" ;;
   save | restore)
     if [ -n "$current" ] && confirm_current; then end_unchanged; fi
     [ "$1" != restore ] || prepare_restore

@@ -2,9 +2,15 @@
 # The functions of btrfs-copy.sh for files that a plain snapshot cannot bring to the standby. They edit the snapshot before it is
 # sent, and never the service's directory. SNAPSHOT is the directory that contains the subvolume "data".
 
+may_have_mounts() { # At or below the dataset. mountinfo escapes some characters, so the unusual ones match anything.
+  [ -n "${real_directory:-}" ] || real_directory=$(readlink -f "$directory")
+  [[ $(</proc/self/mountinfo) = *\ ${real_directory//[^a-zA-Z0-9_.\/-]/*}[/\ ]* ]]
+}
+
 refuse_mounts() { # a snapshot contains them only as empty directories
   local mounts
-  mounts=$(findmnt -ln -o TARGET | below=$(readlink -f "$directory")/ awk 'index($0, ENVIRON["below"]) == 1')
+  may_have_mounts || return 0
+  mounts=$(findmnt -ln -o TARGET | below=$real_directory/ awk 'index($0, ENVIRON["below"]) == 1')
   [ -z "$mounts" ] || fail backup-nested "a snapshot of $directory would not include $mounts"
 }
 

@@ -13,14 +13,17 @@ confirm_current() { # Fails unless the standby still has the snapshot of an unch
   at_keeper hold "$current" && record_current
 }
 
-# On the standby, the ctime of a snapshot says until when it was current: see replica_end in replica-check.sh.
-note_confirmation() { touch -ac "$copies/$1"; }
+# Sets $parent to the latest snapshot, if the last run has brought it to this standby. A final run is not retried, so it asks first.
+read_parent() {
+  local last recorded paths=("$copies"/[0-9]*)
+  [[ ${BACKUP_STOPPED:-} != yes && -s $BACKUP_LOCK.current ]] && read -r last recorded <"$BACKUP_LOCK.current" || return 0
+  [[ ${paths[*]: -1} != "$copies/$last" || $recorded != *" $connection "* ]] || parent=$last
+}
 
 note_snapshot() { # NAME. A change in a nested subvolume does not raise the generation of its parent.
   current=
   [[ -n ${BACKUP_FREQUENT:-} && ! -e $copies/.$1/1 ]] || return 0
-  [[ $(btrfs subvolume show "$copies/.$1/data") =~ Gen\ at\ creation:[[:space:]]*([0-9]+) ]] || return 0
-  current=$1 generation=${BASH_REMATCH[1]}
+  current=$1 generation=0
   read_fingerprint
 }
 
@@ -35,6 +38,12 @@ keep_connection() {
     -p LogLevelMax=notice -p SuccessExitStatus=255 \
     ssh "${options[@]}" -fNM -o ControlPersist=150 -S "/run/$connection/ssh" $BACKUP_HOST ||
     echo "cannot keep a connection to the standby: this run logs in by itself" >&2
+}
+
+renew_connection() { # The key with which it logged in may have been revoked. Fails if no connection is kept.
+  [ -S "/run/$connection/ssh" ] || return
+  systemctl stop -- "$connection"
+  keep_connection
 }
 
 # A login takes about ten round trips. But a final run is not retried, so it uses the kept one only if that answers soon.

@@ -4,12 +4,14 @@
 
 btrfs() {
   case $* in
+    'subvolume find-new '*/data\ *) echo "transid marker was $(<"$3/../generation")" ;;
     'subvolume find-new '*) echo "transid marker was $(<"$ROOT/generation")" ;;
-    'subvolume show '*) echo "Gen at creation: $(<"$ROOT/generation")" ;;
+    'subvolume show '"$ROOT"/standby*) ;;
+    'subvolume show '*) echo "Gen at creation: $(<"$3/../generation")" ;;
     'subvolume list '*) ;;
-    'subvolume snapshot -r '*) cp -a "$4" "$5" ;;
+    'subvolume snapshot -r '*) cp -a "$4" "$5" && cp "$ROOT/generation" "$5/.." ;;
     'subvolume snapshot '*) cp -a "$3" "$4" ;;
-    'subvolume delete '*) rm -r "$3" ;;
+    'subvolume delete '*) rm -r "${@:3}" ;;
     '-q send '*) tar -c -C "${*: -1}/.." data ;;
     *) return 1 ;;
   esac
