@@ -7,7 +7,7 @@ import type { Controller } from "../../../core/leader/hooks.ts";
 import type { Leader } from "../../../core/leader/leader.ts";
 import { resultOf } from "../../../core/leader/propose.ts";
 import { createQueue } from "../../../core/leader/queue.ts";
-import { localStateOf } from "../decisions/data-loss.ts";
+import { hasUnrecordedState, localStateOf } from "../decisions/data-loss.ts";
 import { isInspectable } from "../decisions/first-start.ts";
 import { newestDataCommand } from "../scripts/data-marks.ts";
 
@@ -34,12 +34,7 @@ export function watchLocalState(leader: Leader): Controller {
   const queue = createQueue<Placement>(leader, {
     decide: (unit) => {
       const [placement, atMs] = [placements.get(unit), dueAtMs.get(unit)];
-      if (
-        !placement ||
-        atMs === undefined ||
-        newestData.has(unit) ||
-        localStateOf(view.catalog, unit).length === 0
-      ) {
+      if (!placement || atMs === undefined || !hasUnrecordedState(view, unit)) {
         dueAtMs.delete(unit);
         return {};
       }

@@ -145,6 +145,10 @@ export function localStateOf(catalog: Catalog, name: string): StateDirectory[] {
   return directoriesLeftByMove(catalog, name).filter(({ kind }) => kind !== "container");
 }
 
+/** Whether a service has such directories, but no dataset yet, as a job before its first run. */
+export const hasUnrecordedState = ({ state, catalog }: View, name: string): boolean =>
+  !state.newestData.has(name) && localStateOf(catalog, name).length > 0;
+
 /** The directory that is the dataset of a service that nothing restores or replicates. */
 export function localDatasetDirectoryOf(catalog: Catalog, name: string): StateDirectory | undefined {
   const unit = catalog.get(name);

@@ -2,6 +2,7 @@
 // prediction cannot differ from them. The result says for each group where it would go and after how long, or why no
 // machine would take it.
 
+import { placementNumberOf } from "../../../core/cluster/placement-history.ts";
 import type { MachineRecord } from "../../../core/cluster/state.ts";
 import { decideTakeover, takeoverInMs, whyNoFailover } from "../../../core/leader/decisions/machine-loss.ts";
 import type { Situation } from "../../../core/leader/decisions/situation.ts";
@@ -12,6 +13,7 @@ import { isGlobalLoadedOn, refuseGlobal } from "../../../core/schedule/fleet-rul
 import type { Refusal } from "../../../core/schedule/refusal.ts";
 import { choosePlacement, updateFailoverTargets } from "../../../core/schedule/schedule.ts";
 import type { View } from "../../../core/schedule/view.ts";
+import { hasUnrecordedState } from "../../datasets/decisions/data-loss.ts";
 import { whyOverloaded } from "../../memory/decisions/room.ts";
 
 /** The predicted effect of losing a machine now. */
@@ -46,6 +48,7 @@ export function* simulateLoss(now: Situation, draft: Draft, id: string, hasLeade
   const groups = launchedGroupsOn(view, id);
   const lastCopies = lastCopiesOn(view, id);
   draft.do({ kind: "suspect", machine: id, reason: "simulated failure" }, now.wallMs);
+  assumeLocalState(draft, id);
 
   const machine = view.state.machines.get(id);
   if (machine) updateFailoverTargets(view, machine);
@@ -73,6 +76,17 @@ export function* simulateLoss(now: Situation, draft: Draft, id: string, hasLeade
 
   draft.undo();
   return { takeoverMs: Math.min(lastMs - 1, ...waits), groups: [...found, ...lastCopies] };
+}
+
+/** A silent machine cannot tell whether a job has just written its first files, so the leader assumes that it has. */
+function assumeLocalState({ view, do: perform }: Draft, machine: string): void {
+  for (const unit of [...view.placedOn(machine)]) {
+    const placement = view.state.placements.get(unit);
+    if (!placement || !hasUnrecordedState(view, unit)) continue;
+
+    const stay = placementNumberOf(placement);
+    perform({ kind: "newest-data", unit, machine, stay, origin: "kept", isMarked: false });
+  }
 }
 
 const manualFailover = (units: readonly string[], machine: MachineRecord): GroupLoss => ({

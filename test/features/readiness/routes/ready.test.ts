@@ -77,6 +77,30 @@ m3/192.0.2.51: its units would stay down
   );
 });
 
+test("a job with state is predicted to wait for its machine, although it has no files yet", async () => {
+  const cluster = await served(["m1", "m2"]);
+  for (const { link } of Object.values(cluster.machines)) {
+    link.lookAhead = async (_mounts, _units, questions = []) => ({
+      answers: new Map(questions.map((one) => [one, one.startsWith("files ") ? "empty" : "found"])),
+    });
+  }
+
+  const job = { name: "job.service", text: `${service}Type=oneshot\nStateDirectory=job\n` };
+  await cluster.requests.submit([job], { desired: "loaded", replace: false }, "job");
+  await cluster.start({ "job.timer": "[Timer]\nOnCalendar=daily\n" });
+  await cluster.pass(15_000);
+
+  const { json } = await cluster.ask("GET", "/v1/ready");
+  const text = describeReady(readyAnswer.parse(json), 0).join("\n");
+  assert.is(cluster.replica.state.newestData.size, 0);
+
+  cluster.cutOff(cluster.home("job.timer"));
+  await cluster.pass(60_000);
+  assert.is(cluster.home("job.timer"), undefined);
+  await cluster.end();
+  assert.match(text, /no failover target: job.service with job.timer\n.*keeps \/var\/lib\/job only on/);
+});
+
 test("what fails already does not survive, though another machine would take it", async () => {
   const cluster = await served(["m1", "m2"]);
   await cluster.start({
