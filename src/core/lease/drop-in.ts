@@ -4,6 +4,7 @@
 // mechanism.
 
 import { hasLine } from "../unit/file.ts";
+import { contextOf, lastOf, listOf } from "../unit/parse-context.ts";
 import type { Setup } from "../unit/side-effects.ts";
 import { type DelayClass, namesOf, setupScript, unitDirectory } from "./paths.ts";
 
@@ -62,7 +63,9 @@ export function dropIn(unit: PushedUnit): string {
   const { target, slice, validFile, gatePath } = namesOf(unit.delayS);
   const section = sliceSection(unit.name);
   const environment = (unit.environment ?? []).map((pair) => `Environment=${quoted(pair)}\n`).join("");
-  const steps = [...containerCleanup(unit), ...(unit.steps ?? [])].map((line) => `${line}\n`).join("");
+  const steps = [...containerCleanup(unit), ...withoutPidFile(unit), ...(unit.steps ?? [])]
+    .map((line) => `${line}\n`)
+    .join("");
 
   const body = section
     ? `[${section}]\nSlice=${slice}\n${isKilledWhole(unit) ? "" : killWhole}${isLazy(unit) ? busyStays : ""}${environment}${steps}${unit.setup ? setupNotes(unit.setup, unit.delayS) : ""}`
@@ -93,6 +96,24 @@ function containerCleanup({ text }: PushedUnit): string[] {
       withConditionalRemoval(text),
     )?.[1];
   return removal === undefined ? [] : [`ExecStartPre=${removal}`];
+}
+
+/**
+ * After any ExecStartPost=, such as the cluster's, systemd waits for the PID file. Without one, it does so only for Type=forking,
+ * so another service may never write that file, like Debian's Redis. These lines replace the other effects of PIDFile=.
+ */
+function withoutPidFile({ name, text, steps = [], setup }: PushedUnit): string[] {
+  const addsCommand = setup !== undefined || steps.some((line) => line.startsWith("ExecStartPost="));
+  if (!addsCommand || !text.includes("PIDFile")) return [];
+
+  const ctx = contextOf({ name, text, attachments: [] });
+  const file = listOf(ctx, "Service", "PIDFile").at(-1)?.value;
+  const isAwaited =
+    lastOf(ctx, "Service", "Type")?.text === "forking" || listOf(ctx, "Service", "ExecStartPost").length > 0;
+  if (file === undefined || isAwaited) return [];
+
+  const path = /^[/%]/.test(file) ? file : `%t/${file}`;
+  return ["PIDFile=", `Environment="PIDFILE=${path}"`, `ExecStopPost=-+/bin/rm -f "${path}"`];
 }
 
 /** Podman deletes the ID file with the container. Without the file, its removal would do nothing, but take its time to start. */

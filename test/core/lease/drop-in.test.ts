@@ -94,4 +94,18 @@ test("an exclusive Quadlet service removes a fenced container before it starts",
   assert.not.match(dropIn(unit), "ExecStartPre");
 });
 
+test("the cluster's ExecStartPost= does not make systemd wait for a PID file that it would ignore", () => {
+  const dropInFor = (lines: string, steps = ["ExecStartPost=/bin/true"]): string =>
+    dropIn({ name: "a.service", text: `[Service]\n${lines}\n`, isExclusive: true, steps });
+
+  assert.match(
+    dropInFor("Type=notify\nPIDFile=a.pid"),
+    'PIDFile=\nEnvironment="PIDFILE=%t/a.pid"\nExecStopPost=-+/bin/rm -f "%t/a.pid"\n',
+  );
+  assert.not.match(dropInFor("PIDFile=/run/a.pid", []), "PIDFile");
+  for (const more of ["PIDFile=", "Type=forking", "ExecStartPost=/bin/true"]) {
+    assert.not.match(dropInFor(`PIDFile=/run/a.pid\n${more}`), "PIDFile");
+  }
+});
+
 test.run();

@@ -8,8 +8,6 @@ import { runScript } from "../../../core/machine/script.ts";
 import type { Connection } from "../../../core/machine/ssh/ssh.ts";
 import type { ScriptHooks } from "../../../core/reconcile/hooks.ts";
 import { isPackaged } from "../../../core/unit/packaged.ts";
-import { contextOf, lastOf, listOf } from "../../../core/unit/parse-context.ts";
-import type { Unit } from "../../../core/unit/unit.ts";
 import { shellScript, withDurableWrites } from "../../../util/shell-script.ts";
 import { isAdopted } from "../decisions.ts";
 
@@ -139,20 +137,6 @@ declare module "../../../core/machine/link.ts" {
   interface MachineOperations extends ReturnType<typeof operations> {}
 }
 
-/**
- * After any ExecStartPost=, such as the cluster's, systemd waits for the PID file. Without one, it reads that file only for
- * Type=forking, so another service may never write it.
- */
-export function withoutPidFile(unit: Unit): string[] {
-  const ctx = contextOf(unit);
-  const path = listOf(ctx, "Service", "PIDFile").at(-1)?.value;
-  const isAwaited =
-    lastOf(ctx, "Service", "Type")?.text === "forking" || listOf(ctx, "Service", "ExecStartPost").length > 0;
-  if (path === undefined || isAwaited) return [];
-
-  return ["PIDFile=", `Environment="PIDFILE=${/^[/%]/.test(path) ? "" : "%t/"}${path}"`];
-}
-
 export const hooks: ScriptHooks = {
   operations,
   extendUnit: ({ catalog }, { name }) => {
@@ -163,10 +147,7 @@ export const hooks: ScriptHooks = {
     const sockets = [...catalog.wanters(name)].filter(
       (other) => other.endsWith(".socket") && catalog.get(other)?.triggers.includes(name),
     );
-    return {
-      additions: sockets.flatMap((socket) => [`PartOf=${socket}`, `Wants=${socket}`]),
-      steps: withoutPidFile(unit),
-    };
+    return { additions: sockets.flatMap((socket) => [`PartOf=${socket}`, `Wants=${socket}`]) };
   },
   beforeInstallation: async ({ context: { view }, link }, unit) => {
     const adopted = view.catalog.group(unit).filter((name) => isAdopted(view, name));
