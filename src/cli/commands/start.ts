@@ -8,6 +8,7 @@ import type { Command } from "commander";
 import { parseKnown } from "../../api/client/known-unit.ts";
 import type { DesiredState, SubmitAnswer, UnitView } from "../../api/contract/unit.ts";
 import { parseUnitName } from "../../core/unit/name.ts";
+import { refuseAdoptions } from "../../features/adoption/commands/adopt.ts";
 import { overwritesFallback, removeFallback } from "../../features/apply/commands/fallback-proxy.ts";
 import { missingDependenciesOf, otherMembersOf } from "../../features/containers/commands/compose-project.ts";
 import { isContainer, isQuadlet } from "../../features/containers/options.ts";
@@ -77,6 +78,8 @@ export async function runStartVerb(
   const units = options.rolling ? await withInstances(session, asSubmitted) : asSubmitted;
   const isReplacing = options.replace ?? false;
   const resolved = await resolveUnits(session.client, units, isReplacing);
+  refuseAdoptions(resolved);
+
   const hasContainers = resolved.some(({ local }) => isContainer(local?.unit.text ?? ""));
   const found = hasContainers ? await withPinnedImages(session, resolved, verb, options) : resolved;
   const overwriting = found.filter(overwritesFallback);

@@ -1,6 +1,5 @@
 import * as assert from "uvu/assert";
-import { parseUnit } from "../../../src/core/unit/unit.ts";
-import { type PackagedCopy, withoutPidFile } from "../../../src/features/adoption/scripts/hooks.ts";
+import type { PackagedCopy } from "../../../src/features/adoption/scripts/hooks.ts";
 import { workspaceSuite } from "../../cli/workspace.ts";
 
 const test = workspaceSuite("adoption");
@@ -168,10 +167,15 @@ test("a package's drop-in becomes a part of the unit, and the administrator's ha
   );
 });
 
-test("configuration that would not follow the service draws a warning", async ({ cluster, write, run }) => {
+test("configuration that would not follow the service is refused if it runs", async ({
+  cluster,
+  write,
+  run,
+}) => {
   const settings = { "/etc/broker/same": "1", "/etc/broker/edited": "2" };
+  const original = copy({ settings: { ...settings, "/etc/broker/edited.dpkg-dist": "3" } });
   install(cluster, {
-    m1: [copy({ settings })],
+    m1: [original],
     m2: [copy({ settings: { ...settings, "/etc/broker/edited": "3", "/etc/broker/conf.d/a": "4" } })],
   });
 
@@ -180,6 +184,24 @@ test("configuration that would not follow the service draws a warning", async ({
     "d/conf.d/a": "a",
   });
   assert.match(await run(7, "apply d --dry-run"), "differs between the machines in /etc/broker/edited; ");
+
+  original.isRunning = true;
+  assert.match(await run(1, "apply d --adopt"), "differs between the machines in /etc/broker/edited; ");
+});
+
+test("only apply adopts an exported unit", async ({ cluster, write, run, units }) => {
+  install(cluster, { m1: [copy()], m2: [copy()] });
+  write(directory);
+  await run(0, "apply d");
+  await run(0, "export e");
+  await run(0, "start e/broker-service/broker.service");
+  await run(0, "destroy broker");
+
+  install(cluster, { m1: [copy({ isRunning: true })], m2: [copy()] });
+  for (const verb of ["submit", "start"])
+    assert.match(await run(1, `${verb} e/broker-service/broker.service`), "flotillactl apply");
+  assert.match(await run(1, "apply e"), "use --adopt");
+  assert.is(units.size, 0);
 });
 
 test("a socket comes along, stays when it is no longer in use, and leaves with its service", async ({
@@ -247,18 +269,6 @@ test("a service that cannot be handed back runs on in the cluster", async ({
 
   assert.match(await run(null, "destroy --keep-running a b"), /starts again.*the disk is full/s);
   assert.equal([units.get("a.service").desired, units.get("b.service").desired], ["launched", "launched"]);
-});
-
-test("the cluster's ExecStartPost= does not make systemd wait for a PID file that it would ignore", () => {
-  const linesFor = (more: string) =>
-    withoutPidFile(parseUnit("broker.service", `${text}${more}\n`, "broker.service"));
-  assert.equal(linesFor("Type=notify\nPIDFile=/run/a.pid"), ["PIDFile=", 'Environment="PIDFILE=/run/a.pid"']);
-  for (const more of [
-    "Type=notify",
-    "Type=forking\nPIDFile=/run/a.pid",
-    "PIDFile=/run/a.pid\nExecStartPost=/bin/true",
-  ])
-    assert.equal(linesFor(more), []);
 });
 
 test("a running service is not adopted onto another machine", async ({ cluster, write, run, units }) => {

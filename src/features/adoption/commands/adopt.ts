@@ -76,6 +76,7 @@ export async function findAdoptions(
     );
     await refuseMove(client, adoption, group, hosts);
     refuseOwnDropIns(adoption.name, hosts);
+    refuseLocalSettings(adoption);
   }
 
   return adoptions;
@@ -125,6 +126,29 @@ function refuseOwnDropIns(name: string, hosts: readonly MachineWithPackages[]): 
   );
 }
 
+/** A running service would lose its configuration at the first failover, when nobody is watching. */
+function refuseLocalSettings({ running, warning }: Adoption): void {
+  if (running.length === 0 || warning === undefined) return;
+
+  throw new FlotillaError("adoption-refused", warning, {
+    hint: "nothing was changed; you can also make the files equal on all machines; if they are meant to differ, stop the service first",
+  });
+}
+
+/** Only `apply` checks an adoption, asks for consent, and can undo it. @throws FlotillaError `adoption-refused` */
+export function refuseAdoptions(candidates: readonly Candidate[]): void {
+  const found = candidates.find(({ local, known }) => isPackaged(local?.unit) && !isPackaged(known));
+  if (!found) return;
+
+  throw new FlotillaError(
+    "adoption-refused",
+    `${found.name} would replace the unit of a package on every machine`,
+    {
+      hint: "nothing was changed; run flotillactl apply with its directory",
+    },
+  );
+}
+
 export const describeAdoptions = (adoptions: readonly Adoption[]): string[] =>
   adoptions.filter(isInUse).map(({ name, running, enabled }) => {
     const uses = [
@@ -136,7 +160,7 @@ export const describeAdoptions = (adoptions: readonly Adoption[]): string[] =>
     return `adopt    ${name}: the package's unit ${uses.join(" and ")}; ${effect} the cluster starts it`;
   });
 
-/** Configuration that would not follow a service. It may well be meant to differ, as a file with the host's name is. */
+/** Configuration that would not follow a service. The backups of editors and package managers do not count. */
 function describeLocalSettings(
   { name, flotilla, fleet }: Unit,
   machines: readonly MachineWithPackages[],
@@ -146,12 +170,13 @@ function describeLocalSettings(
   );
   const all = hosts.flatMap((host) => copyOn(host, name) ?? []).map(({ settings }) => settings);
   const differing = [...new Set(all.flatMap(Object.keys))]
+    .filter((path) => !/(~|\.(bak|orig|swp|(dpkg|ucf)-\w+|rpm(new|save)))$/.test(path))
     .filter((path) => new Set(all.map((settings) => settings[path])).size > 1)
     .filter((path) => !flotilla.files.some((file) => file.path !== undefined && isBelow(path, file.path)));
 
   return differing.length === 0 || !name.endsWith(".service")
     ? undefined
-    : `the configuration of ${name} differs between the machines in ${differing.join(", ")}; to keep it after a move, copy such a file into the directory, and add File=NAME:PATH`;
+    : `the configuration of ${name} differs between the machines in ${differing.join(", ")}; to keep it after a move, copy such a file into the directory, and add File=NAME:PATH or Secret=NAME:PATH`;
 }
 
 export const adoptionsAsJson = (adoptions: readonly Adoption[]) =>

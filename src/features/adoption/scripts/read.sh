@@ -35,7 +35,7 @@ for unit; do
 
   text=$(base64 -w0 "$file")
   echo "$unit text $text"
-  # The administrator may have installed the file without a package. Configuration only serves for a warning.
+  # The administrator may have installed the file without a package.
   package=$(package_of "$file" 2>/dev/null) || package=''
   echo "$unit package $package"
   [ -z "$package" ] || find_settings "$package" | xargs -rd '\n' sha256sum | while read -r sum path; do echo "$unit setting $sum $path"; done || :
