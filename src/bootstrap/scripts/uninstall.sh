@@ -151,6 +151,7 @@ restore_resolver() {
 
 remove() {
   local path unit
+  ! is_staged || install_paths
   stop_units
   remove_volumes
   remove_units

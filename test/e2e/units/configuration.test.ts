@@ -243,6 +243,7 @@ step("a command sees the files of a running and of a stopped service", async () 
   assert.match(await read("exec"), "main2");
   await expect("stop", "broker");
   assert.match(await read("run"), "main2");
+  assert.not.match(await scene.onAll("ls /run/flotilla-files"), /^(?!strict|dynamic).*\.view$/m);
   await expect("start", "broker");
   assert.is(await seenBy(await home("broker.service"), "broker"), reloaded);
 });

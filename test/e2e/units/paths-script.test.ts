@@ -20,7 +20,7 @@ function run(path: string, commands: string): { stdout: string; stderr: string }
     mkdir -p /run/flotilla-files/a.service
     printf '#!/bin/sh\\necho ran\\n' >/run/flotilla-files/a.service/tool
     chmod 755 /run/flotilla-files/a.service/tool
-    paths() { bash -c "$0" paths.sh "$1" a.service outside; }`;
+    paths() { bash -c "$0" /run/flotilla-files/a.service/flotilla-paths.sh "$1" a.service outside; }`;
   return spawnSync("unshare", ["--mount", "sh", "-ec", `${prepare}\n${commands}`, script], {
     encoding: "utf8",
   });
@@ -44,6 +44,17 @@ test("a file is not installed through a link of the service's user", () => {
   );
   assert.is(stdout, "refused\n");
   assert.match(stderr, "/run/app/conf is a symbolic link");
+});
+
+test("a start fails if the machine's own drop-in would lose a command", () => {
+  const { stdout, stderr } = run(
+    "/run/app/tool",
+    `mkdir -p /run/systemd/system/a.service.d; touch /run/systemd/system/a.service.d/zz-flotilla.conf
+    mount -t tmpfs tmpfs /etc/systemd; mkdir -p /etc/systemd/system/a.service.d; cd /etc/systemd/system/a.service.d
+    echo Nice=1 >own.conf; paths show; echo ExecCondition=false >>own.conf; paths show || echo refused`,
+  );
+  assert.is(stdout, "refused\n");
+  assert.match(stderr, "own.conf would lose its commands");
 });
 
 test.run();

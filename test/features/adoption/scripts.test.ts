@@ -68,9 +68,35 @@ for (const [name, path] of [
     const directory = path.endsWith("main.conf") ? "/run/flotilla-files/a.service" : "%t/flotilla-files/%n";
     write({ [block]: "x", [path]: `Key=${directory}/key\n`, "run/flotilla-files/a.service/key": "hidden" });
     succeed(handBackScript(), ...stage);
+    succeed(handBackScript(), "install", "a.service");
     assert.is(read("var/lib/flotilla-kept/files/a.service/key"), "hidden");
   });
 }
+
+test("files reach their paths only when the cluster has let go of the service", () => {
+  write({ "run/flotilla-files/a.service/flotilla-paths.sh": `echo $1 >>${root}/steps` });
+  succeed(handBackScript(), ...stage);
+  succeed(handBackScript(), "discard", "a.service");
+  assert.is(read("steps"), "check\n");
+  assert.equal(fs.readdirSync(at("var/lib/flotilla-kept"), { recursive: true }), ["leaving"]);
+
+  succeed(handBackScript(), ...stage);
+  fs.rmSync(at("run/flotilla-files"), { recursive: true });
+  succeed(handBackScript(), "install", "a.service");
+  assert.is(read("steps"), "check\ncheck\ninstall\n");
+});
+
+test("another adoption puts the kept files away, and its undo brings them back", () => {
+  const keys = ["var/lib/flotilla-kept/files/a.service/key", "run/flotilla-files/a.service/key"];
+  const paths = [...keys, "etc/systemd/system/a.service.d/zz-flotilla-kept.conf"];
+  write(Object.fromEntries(paths.map((path) => [path, "kept"])));
+  succeed(blockScript(), "add", "a.service");
+  assert.equal(paths.map(at).filter(fs.existsSync), []);
+
+  succeed(handBackScript(), "undo", "launched:a.service");
+  succeed(handBackScript(), "install", "a.service");
+  assert.equal(paths.map(read), ["kept", "kept", "kept"]);
+});
 
 test("a service gets its data back", () => {
   succeed(handBackScript(), ...stage);

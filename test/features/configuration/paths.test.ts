@@ -109,4 +109,13 @@ test("what cannot be attached or seen is refused", async ({ write, link, place, 
   assert.is(units.size, 0);
 });
 
+test("a path is refused for the instances of a socket with Accept=yes", async ({ write, run }) => {
+  const socket = { "d/a.socket": "[Socket]\nListenStream=7000\nAccept=yes\n" };
+  write({ "d/a@.service": service("File=conf:/etc/conf"), "d/conf": "", ...socket });
+  assert.match(await run(1, "apply d"), "a.socket sets Accept=yes");
+
+  await run(0, "submit d/a@.service");
+  assert.match(await run(1, "start d/a.socket"), "a.socket sets Accept=yes");
+});
+
 test.run();

@@ -15,6 +15,16 @@ print_block() {
   [[ $(systemctl show -P KillMode -- "$unit") != @(process|none) ]] || echo KillMode=control-group
 }
 
+# The settings and files of a unit that was handed back would be added to the cluster's. An undo brings them back.
+retire_kept() {
+  if [ -e "$kept/files/$unit" ]; then
+    rm -rf "${files:?}/$unit" "$kept/former/$unit"
+    mkdir -p "$kept/former"
+    mv "$kept"/{files,former}/"$unit"
+  fi
+  mv "$etc/$unit.d"/zz-flotilla-kept.conf{,.former}
+}
+
 for unit; do
   block=$blocks/$unit.d/zz-flotilla.conf
   if [ ! -s "$block" ]; then
@@ -27,8 +37,7 @@ for unit; do
   fi
   mkdir -p "$links"
   ln -sfn "../$unit" "$links/$unit"
-  # The settings of a unit that was handed back would be added to the cluster's.
-  [ ! -e "$etc/$unit.d/zz-flotilla-kept.conf" ] || mv "$etc/$unit.d"/zz-flotilla-kept.conf{,.former}
+  [ ! -e "$etc/$unit.d/zz-flotilla-kept.conf" ] || retire_kept
 done
 
 [ "$verb" != only ] || for unit in $(blocked_units); do

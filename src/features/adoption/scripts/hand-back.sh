@@ -114,11 +114,15 @@ install() (
   [ -e "$staged/complete" ] || fail "${staged##*/} was not copied completely"
   each_copy install_copy
   each_copy retire_dataset
-  if [ "$(<"$staged/complete")" != undo ]; then install_kept
+  if [ "$(<"$staged/complete")" != undo ]; then
+    install_paths
+    install_kept
   else
     for path in "$staged"/names/*; do
-      unblock "${path##*/}"
-      [ ! -e "$etc/${path##*/}.d/zz-flotilla-kept.conf.former" ] || mv "$etc/${path##*/}.d"/zz-flotilla-kept.conf{.former,}
+      unit=${path##*/}
+      [ ! -e "$kept/former/$unit" ] || mv -T "$kept"/{former,files}/"$unit"
+      [ ! -e "$etc/$unit.d/zz-flotilla-kept.conf.former" ] || mv "$etc/$unit.d"/zz-flotilla-kept.conf{.former,}
+      unblock "$unit"
     done
   fi
   systemctl daemon-reload

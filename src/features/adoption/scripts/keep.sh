@@ -4,8 +4,8 @@
 # The caller defines `keep_data DATASET PATH...`, which may print lines for [Unit].
 
 begin_staging() {
-  rm -rf "$staged/units" "$staged/names"
-  mkdir -p "$staged/units" "$staged/names" "$kept"/files
+  rm -rf "$staged"/{units,names,paths}
+  mkdir -p "$staged"/{units,names,paths,files}
 }
 
 is_adopted() { [ -e "$blocks/$1.d/zz-flotilla.conf" ]; }
@@ -25,10 +25,14 @@ with_data() {
   "$2" "$BACKUP_DIRECTORY" "${paths[@]}"
 }
 
-# Whether the files that the service sees at a path can really be put there. A dynamic user cannot own any, and keeps the mounts.
-installs_files() { [ -e "$files/$1/flotilla-paths.sh" ] && [ "$(systemctl show -P DynamicUser -- "$1")" != yes ]; }
-
-is_clusters_own() { [ "${2##*/}" = zz-flotilla.conf ] || { [ "${2##*/}" = zy-flotilla-paths.conf ] && installs_files "$1"; }; }
+# A dynamic user cannot own files on the machine. Its service keeps the mounts, through which it gets copies that it does own.
+is_clusters_own() {
+  case ${2##*/} in
+    zz-flotilla.conf) ;;
+    zy-flotilla-paths.conf) ! grep -qs '^entries=.*:=:' "$files/$1/flotilla-paths.sh" ;;
+    *) false ;;
+  esac
+}
 
 # In one file, they cannot override the cluster's drop-ins after another adoption. Those that came from the machine are still there.
 print_drop_ins() {
@@ -59,17 +63,20 @@ stage_unit() {
     grep -E '^(Wants|Requires|After|AssertPathExists)=' "$units/$unit.d/zz-flotilla.conf" | grep -vE "=(flotilla-(lease|backup|restore|archive)|$run/)" || :
     with_data "$unit" keep_data
   } >"$own/zz-flotilla-kept.conf"
-  rm -rf "${kept:?}/files/$unit" "$kept/files/$unit.upstreams"
+  rm -rf "${staged:?}/files/$unit"{,.upstreams}
   # In the cluster, units started only after their files were pushed over a working network. At boot they have to wait.
   if ! is_adopted "$unit" || uses_attached_files "$unit" "$own"; then
-    for path in "$files/$unit" "$files/$unit.upstreams"; do [ ! -e "$path" ] || cp -a "$path" "$kept"/files; done
+    for path in "$files/$unit" "$files/$unit.upstreams"; do [ ! -e "$path" ] || cp -a "$path" "$staged"/files; done
     {
       [ ! -e "$files/$unit" ] || echo After=flotilla-kept.service
       ! grep -q '^After=.*\bnetwork\.target' "$units/$unit" || echo After=network-online.target
       [ "$mode" != primary ] || printf '%s\n' '[Service]' Environment=PG_STANDALONE=yes
     } >>"$own/zz-flotilla-kept.conf"
   fi
-  ! installs_files "$unit" || bash "$files/$unit/flotilla-paths.sh" install "$unit" >&2
+  if [ -e "$files/$unit/flotilla-paths.sh" ]; then
+    cp -a "$files/$unit" "$staged/paths"
+    bash "$staged/paths/$unit/flotilla-paths.sh" check "$unit" >&2
+  fi
   echo "$mode" >"$staged/names/$unit"
 }
 
@@ -99,14 +106,30 @@ EOF
   ln -sfn ../flotilla-kept.service "$etc"/sysinit.target.wants
 }
 
+# Puts files and secrets at their paths. A path may lie among the data, so those have to be in place.
+install_paths() {
+  local path
+  for path in "$staged"/paths/*; do bash "$path/flotilla-paths.sh" install "${path##*/}" >&2; done
+  # A repeated run must not find a part of the files.
+  [ ! -d "$staged/paths" ] || mv -T "$staged"/paths{,.done}
+  rm -rf "$staged/paths.done"
+}
+
 install_kept() {
   local path
-  mkdir -p "$etc"/{multi-user,sysinit}.target.wants
+  mkdir -p "$etc"/{multi-user,sysinit}.target.wants "$kept"/files
+  [ "$staged" = "$kept" ] || for path in "$staged"/files/*; do
+    rm -rf "$kept/files/${path##*/}"
+    mv "$path" "$kept"/files
+  done
   cp -a "$staged/units/." "$etc"
   for path in "$staged"/names/*; do ! is_launched "${path##*/}" || enable_kept "${path##*/}"; done
   ! grep -rqxE 'After=(flotilla-kept.service|network-online.target)' "$staged/units" || install_file_service
-  sync -f "$etc"
-  for path in "$staged"/names/*; do unblock "${path##*/}"; done
+  sync -f "$etc" "$kept"
+  for path in "$staged"/names/*; do
+    unblock "${path##*/}"
+    rm -rf "$kept/former/${path##*/}" "$etc/${path##*/}.d/zz-flotilla-kept.conf.former"
+  done
 }
 
 start_kept() {

@@ -2,7 +2,7 @@
 // of paths.sh, which explains the sources of those mounts.
 
 import type { UnitRecord } from "../../../core/cluster/state.ts";
-import { filesDirectory } from "../../../core/lease/paths.ts";
+import { filesDirectory, unitDirectory } from "../../../core/lease/paths.ts";
 import type { ScriptHooks } from "../../../core/reconcile/hooks.ts";
 import { implicitInstances } from "../../../core/schedule/implicit-instances.ts";
 import { definitionOn } from "../../../core/schedule/view.ts";
@@ -12,7 +12,7 @@ import type { Unit } from "../../../core/unit/unit.ts";
 import { isBelow } from "../../../core/unit/values.ts";
 import { nameAtPath, type PlacedFile, placedFiles } from "../../../core/unit/wanted-files.ts";
 import { shellScript } from "../../../util/shell-script.ts";
-import { withAddedSteps } from "../../containers/scripts/added-steps.ts";
+import { dropInOf, withAddedSteps } from "../../containers/scripts/added-steps.ts";
 
 const viewDirectory = `${filesDirectory}/%n.view`;
 
@@ -79,8 +79,15 @@ export function withPaths(record: UnitRecord, unit: Unit): UnitRecord {
     [file.name, file.path, ownerOf(ctx, file), file.mode.toString(8)].join(":"),
   );
 
+  const preceded = [
+    "ExecCondition",
+    ...(listOf(ctx, "Service", "ExecReload").length > 0 ? ["ExecReload"] : []),
+  ];
+
   const own = shellScript("features/configuration/scripts/paths.sh", {
-    FILES: filesDirectory,
+    UNITS: unitDirectory,
+    DROP_IN: dropInOf("paths"),
+    RESET: preceded.join("|"),
     ENTRIES: entries.join(" "),
     MOUNTED: outermost.join(" "),
     COPIABLE: copiable.join(" "),
@@ -90,10 +97,7 @@ export function withPaths(record: UnitRecord, unit: Unit): UnitRecord {
 
   const lines = (path: string): string[] => [
     ...mountsOf(outermost, copiable),
-    ...withFirst(ctx, "ExecCondition", `+/bin/bash ${path} show %n`),
-    ...(listOf(ctx, "Service", "ExecReload").length > 0
-      ? withFirst(ctx, "ExecReload", `+/bin/bash ${path} show %n`)
-      : []),
+    ...preceded.flatMap((key) => withFirst(ctx, key, `+/bin/bash ${path} show %n`)),
     `ExecStopPost=-+/bin/bash ${path} hide %n`,
   ];
 

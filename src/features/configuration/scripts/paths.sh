@@ -1,7 +1,8 @@
 # shellcheck shell=bash
-# Prepares the sources of the mounts through which a service sees its files at their paths. Arguments: show|hide|install UNIT
+# Prepares the sources of the mounts through which a service sees its files at their paths. Arguments: show|hide|check|install UNIT
+# The files are beside this script. UNIT may also be the transient unit of `flotillactl run`.
 #
-# They are in the unit's view, a directory that only root can enter:
+# The sources are in the unit's view, a directory that only root can enter:
 #   files/PATH         a file or directory of the unit, with its owner
 #   copies/DEPTH/PATH  a copy of one of the machine's directories in /etc, with the mount points that the machine lacks
 set -eu -o pipefail
@@ -14,7 +15,7 @@ if [ $# = 2 ]; then
   exit
 fi
 
-unit=$2 files=@FILES@/$2 view=@FILES@/$2.view
+verb=$1 unit=$2 files=${0%/*} view=${0%/*/*}/$2.view
 # An entry is NAME:PATH:OWNER:MODE. A path below another one needs no mount.
 entries='@ENTRIES@' mounted='@MOUNTED@' copiable='@COPIABLE@'
 
@@ -24,12 +25,12 @@ fail() {
   exit 1
 }
 
-# Prints the argument for chown. The IDs of an account differ between machines.
+# Prints the argument for chown. The IDs of an account differ between machines. A dynamic user has none outside a view.
 look_up() {
   local ids
   if [ "$1" = = ]; then
     ids=$(systemctl show -P UID -- "$unit")
-    [[ $ids == [0-9]* ]] || ids=0
+    [[ $verb == show && $ids == [0-9]* ]] || ids=0
     echo "$ids:$ids"
   elif ids=$(getent passwd "$1"); then cut -d: -f3,4 <<<"$ids"
   elif [[ $1 != *[!0-9]* ]]; then echo "$1"
@@ -122,9 +123,7 @@ update() {
 # Gives the files to the machine, for a service that leaves the cluster. The machine's own are saved once.
 install_files() {
   local path saved
-  [[ $entries != *:=:* ]] || fail "the files of $unit belong to a dynamic user, who cannot own files on the machine"
   for path in $mounted; do
-    expect_no_link "${path%/*}"
     saved=/var/backups/flotilla/$unit$path
     if [[ -e $path || -L $path ]] && ! diff -r --no-dereference "$new/files$path" "$path" >/dev/null 2>&1; then
       (umask 077 && mkdir -p "${saved%/*}")
@@ -134,6 +133,17 @@ install_files() {
     mkdir -p "${path%/*}/"
     cp -aT "$new/files$path" "$path"
     sync -f "$path"
+  done
+}
+
+# To put this script first, the cluster's drop-in empties two lists. It cannot repeat the commands that only this machine has.
+expect_no_lost_commands() {
+  local path
+  [ -e "@UNITS@/$unit.d/zz-flotilla.conf" ] || return 0
+  for path in /etc/systemd/system/{"$unit","${unit/@*./@.}",service}.d/*.conf; do
+    [[ -e $path && ${path##*/} < @DROP_IN@ ]] || continue
+    ! grep -qE '^\s*(@RESET@)\s*=' "$path" ||
+      fail "$path would lose its commands to the paths in File= or Secret=; move it to the cluster's $unit.d"
   done
 }
 
@@ -148,16 +158,18 @@ allow_programs() {
 # A view appears and disappears as a whole, because a mount without its copy would leave a mount point on the machine.
 new=$(mktemp -d "$view.XXXXXX")
 trap 'rm -rf "$new"' EXIT
-case $1 in
+case $verb in
   show)
+    expect_no_lost_commands
     allow_programs
     gather_files
     gather_copies
     if [ -d "$view" ]; then update; else mv -T "$new" "$view"; fi
     ;;
   hide) [ ! -d "$view" ] || mv -T "$view" "$new" ;;
-  install)
+  check | install)
     gather_files
-    install_files
+    for path in $mounted; do expect_no_link "${path%/*}"; done
+    [ "$verb" = check ] || install_files
     ;;
 esac

@@ -31,6 +31,9 @@ expand() {
   line=${line//%%/$'\1'}
   # The command has its own pinned mounts: see pinned-mounts.ts.
   line=${line//flotilla-mounts\/%N/flotilla-mounts/$name}
+  # It also has its own view of the files that have a path: see paths.sh.
+  line=${line//%n.view/$name.service.view}
+  [[ $line != *'/flotilla-paths.sh '@(show|hide)' %n' ]] || line="${line% *} $name.service"
   for letter in n N p P i I j J f d; do
     [[ $line == *%$letter* ]] || continue
     case $letter in
@@ -89,7 +92,8 @@ read_service() {
       '[Service]ExecStartPre='*'/podman.sh load' | '[Service]ExecStartPre='*'.prepare.sh '* | '[Service]ExecStartPre='*'/flotilla-pruned.sh '*)
         expand && steps+=("$(quiet_step "${line#*=}")") ;;
       # This provides the files that have a path in File= or Secret=.
-      '[Service]ExecCondition='*'/flotilla-paths.sh show '*) [ "$mode" = exec ] || { expand && settings+=("$line"); } ;;
+      '[Service]ExecCondition='*'/flotilla-paths.sh show '* | '[Service]ExecStopPost='*'/flotilla-paths.sh hide '*)
+        [ "$mode" = exec ] || { expand && settings+=("$line"); } ;;
       '[Service]'?*)
         expand
         # A command is no run of a Compose job, so it starts without job.sh.
