@@ -70,8 +70,8 @@ async function runApt(machine: Machine, ...lines: readonly string[]): Promise<vo
   await machine.exec("rm", "-f", "/run/apt.status");
   await machine.exec("systemd-run", "-q", "-p", "KillMode=process", "sh", "-c", script);
 
-  const status = await eventually(machine, "sleep 1; grep . /run/apt.status", 300_000);
-  assert.is(status, "0", await machine.exec("tail", "/run/apt.log"));
+  const status = await eventually(machine, "sleep 1; grep . /run/apt.status", 300_000).catch(String);
+  assert.is(status, "0", await sh(machine, "tail /run/apt.log; systemctl list-jobs; ps -efH | cut -c-160"));
 }
 
 const tokens = new Map(services.map((service) => [service, [] as string[]]));
