@@ -261,4 +261,28 @@ step("nothing is left of destroyed units, and a machine can be given the files",
   assert.is(await sh(machine, `${kept}; ${saved}`), "broker 600\nmain2\nc1\npackaged\n");
 });
 
+step("a dynamic user's service keeps its environment and its secret when it is handed back", async () => {
+  const unit = `[Service]
+DynamicUser=yes
+RuntimeDirectory=%N
+EnvironmentFile=/etc/default/%N
+Environment="READ=cat /etc/%N/passwd"
+ExecStart=/bin/sh /usr/local/bin/program`;
+  await scene.onAll(`echo '${unit}' >/usr/lib/systemd/system/kept.service; systemctl daemon-reload`);
+  write({
+    "kept/kept.service.d/cluster.conf":
+      "[X-Flotilla]\nSecret=defaults:/etc/default/kept passwd:/etc/kept/passwd\n",
+    "kept/defaults": "MODE=kept\n",
+    "kept/passwd": "secret4\n",
+  });
+  await expect("apply", "--yes", `${directory}/kept`);
+
+  const machine = await home("kept.service");
+  await expect("destroy", "--keep-running", "kept");
+  assert.is(await seenBy(machine, "kept"), "kept secret4");
+
+  await machine.reboot();
+  assert.is(await seenBy(machine, "kept"), "kept secret4");
+});
+
 test.run();
