@@ -31,6 +31,7 @@ import { type Dataset, type DirectoryRole, findDataset } from "./decisions/layou
 import {
   lossesOfEviction,
   lossesOfMove,
+  moveHint,
   refuseLosses,
   unitsWithData,
   whyWaiting,
@@ -152,8 +153,15 @@ const moveFirst = "move the service and its data first with flotillactl move";
 /** @throws FlotillaError `data-loss` if a service would leave its newest data behind */
 export function checkEviction(view: View, machine: MachineRecord, cause: EvictionCause): void {
   const placed = view.placedOn(machine.id);
-  if (cause === "drain") refuseLosses(lossesOfMove(view, placed));
-  else refuseLosses(lossesOfEviction(view, placed, machine), moveFirst);
+  if (cause === "metadata") {
+    refuseLosses(lossesOfEviction(view, placed, machine), moveFirst);
+    return;
+  }
+
+  // `machine remove` has no option for consent.
+  const consent = cause === "removal" ? "flotillactl machine drain --accept-data-loss" : undefined;
+  const losses = lossesOfMove(view, placed);
+  refuseLosses(losses, moveHint(losses, consent));
 }
 
 /**

@@ -39,7 +39,7 @@ export interface UnitWarning {
   readonly isFault?: boolean;
 }
 
-export type EvictionCause = "drain" | "metadata";
+export type EvictionCause = "drain" | "removal" | "metadata";
 
 /** How a feature checks and completes users' requests. A hook refuses a request by throwing a FlotillaError. */
 export interface RequestHooks extends SubmissionHooks, PartHooks {

@@ -312,7 +312,7 @@ function removeCommand(view: View, id: string): Command {
 
   const machine = view.state.machines.get(id);
   if (machine?.status === "up" && !machine.isDrained) {
-    checkEviction(view, { ...machine, isDrained: true }, "drain");
+    checkEviction(view, { ...machine, isDrained: true }, "removal");
   }
 
   return { kind: "begin-removal", machine: id };

@@ -325,10 +325,10 @@ export function isWithinLimit(view: View, unit: string, wallMs: number): boolean
   return unsavedMs(newestData.get(unit) ?? {}, { at: wallMs, savedAt }) <= maxDataLossMs(view, unit);
 }
 
-const moveHint = (losses: readonly PlannedLoss[]): string =>
+export const moveHint = (losses: readonly PlannedLoss[], consent = "--accept-data-loss"): string =>
   losses.every(({ isOfState }) => isOfState)
-    ? "change the unit as described, or use --accept-data-loss to start it without these files"
-    : "render the backup and restore units from the current templates and load them with --replace, or use --accept-data-loss";
+    ? `change the unit as described, or use ${consent} to start it without these files`
+    : `render the backup and restore units from the current templates and load them with --replace, or use ${consent}`;
 
 /** @throws FlotillaError `data-loss` unless `losses` is empty */
 export function refuseLosses(losses: readonly PlannedLoss[], hint: string = moveHint(losses)): void {

@@ -135,6 +135,19 @@ test("consent lets a service leave its state, once", async () => {
   leader.end();
 });
 
+test("the refusal of a removal names a command that can give consent", async () => {
+  const { submit, outcome, requests, home, leader } = await cluster();
+  await submit(app, stateful);
+
+  const machine = home(app);
+  const remove = () => outcome((key) => requests.removeMachine(machine, key));
+  assert.match(await remove(), "flotillactl machine drain --accept-data-loss");
+
+  assert.is(await outcome((key) => requests.setDrained(machine, true, key, true)), "ok");
+  assert.is(await remove(), "ok");
+  leader.end();
+});
+
 test("another pin does not separate a service from its state", async () => {
   const { submit, home, leader } = await cluster();
   await submit(app, `${stateful}[X-Fleet]\nMachineID=m2\n`);
