@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Machine } from "../../rig/rig.ts";
 import { createRandom } from "../../sim/clock.ts";
 import type { Bed } from "../bench.ts";
-import { allReady } from "../site.ts";
+import { allReady, until } from "../site.ts";
 import { untilAllCopied } from "./copies.ts";
 import { judgeRecords } from "./judge.ts";
 import type { Site } from "./site.ts";
@@ -18,11 +18,22 @@ const BEFORE_BOOT_MS_MAX = 10_000;
 /** Longer than a failover. A service that has no copy yet may wait for its machine. */
 const FAILOVER_MS = 60_000;
 
-/** The loss that `flotillactl history` shows for a start since the cut. */
+/** The loss that `flotillactl history` shows for a start on another machine since the cut. It appears a moment after the start. */
 async function statedLossMs({ cluster }: Site, { unit }: Store, cutMs: number): Promise<number> {
-  const { stays } = await cluster.client().call("GET /v1/units/:name/history", { path: { name: unit } });
-  const later = stays.filter(({ since }) => Date.parse(since) > cutMs);
-  return Math.max(0, ...later.map(({ missingMs = 0 }) => missingMs));
+  let losses: (number | undefined)[] = [];
+
+  await until(`the loss of ${unit} is stated`, async () => {
+    const { stays } = await cluster.client().call("GET /v1/units/:name/history", { path: { name: unit } });
+    losses = stays
+      .filter(
+        ({ since, machine }, index) =>
+          Date.parse(since) > cutMs && machine.id !== stays[index - 1]?.machine.id,
+      )
+      .map(({ missingMs }) => missingMs);
+    return losses.length === 0 || losses.at(-1) !== undefined;
+  });
+
+  return Math.max(0, ...losses.map((ms) => ms ?? 0));
 }
 
 export async function cutPower(site: Site, { runs, scenario, report, say }: Bed): Promise<void> {
