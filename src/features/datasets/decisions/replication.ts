@@ -202,8 +202,12 @@ export function isCurrent({ state }: View, unit: string, dataset: NewestData): b
   return placement !== undefined && placementNumberOf(placement) === dataset.stay && !state.moves.has(unit);
 }
 
+/** When the machine last accepted this leader, in milliseconds since the epoch; now, if it has not. */
+const obeysSince = ({ machines, nowMs, wallMs }: Situation, machine: string): number =>
+  wallMs - nowMs + (machines.get(machine)?.obeysSinceMs ?? nowMs);
+
 function decideReplication(now: Situation, unit: string, dataset: NewestData): Verdict<Command> {
-  const { view, machines, nowMs, wallMs } = now;
+  const { view, machines } = now;
   const { state, catalog } = view;
   const backup = state.backups.get(unit);
   const by = backupUnitOf(view, unit);
@@ -221,7 +225,7 @@ function decideReplication(now: Situation, unit: string, dataset: NewestData): V
   if (!copy || state.machines.get(copy.machine)?.status !== "up") return {};
 
   // Runs that failed while it was away say nothing about it.
-  const returnedAt = wallMs - nowMs + (machines.get(copy.machine)?.obeysSinceMs ?? nowMs);
+  const returnedAt = obeysSince(now, copy.machine);
   if (startedAt - Math.max(backup.failingSince, copy.since, returnedAt) < FAILING_MS_MAX) return {};
 
   const machine = nextStandby({ view, machines }, unit, dataset);
@@ -294,11 +298,15 @@ export function decideFirstRun(now: Situation, unit: string): Verdict<string> {
 
   const { active, state } = observed.of(by);
   if (isRunning({ active })) {
-    // A run to the former standby may take hours, or wait for a machine that is gone.
+    // A run to the former standby may take hours, or wait for a machine that is gone. If that machine was also the leader, this
+    // leader has not seen the run start, and knows only that it is older than the connection.
     const dropIn = observed.startedWith(by);
-    return dropIn === undefined || usedPresentStandby(view, by, dropIn)
-      ? {}
-      : { task: by, stableForMs: FIRST_RUN_MS };
+    const isOutdated =
+      dropIn === undefined
+        ? obeysSince(now, dataset.machine) < dataset.copy.since
+        : !usedPresentStandby(view, by, dropIn);
+
+    return isOutdated ? { task: by, stableForMs: FIRST_RUN_MS } : {};
   }
 
   const isSkipped =

@@ -8,7 +8,7 @@ import { wantedOn } from "../../../../src/core/reconcile/wanted.ts";
 import { schedule } from "../../../../src/core/schedule/schedule.ts";
 import { createView } from "../../../../src/core/schedule/view.ts";
 import { parseUnit } from "../../../../src/core/unit/unit.ts";
-import { chooseStandby } from "../../../../src/features/datasets/decisions/replication.ts";
+import { chooseStandby, decideFirstRun } from "../../../../src/features/datasets/decisions/replication.ts";
 import { testCluster } from "../../../core/cluster/state.ts";
 
 const [unit, by, restore] = ["app.service", "save.service", "restore.service"];
@@ -109,6 +109,20 @@ test("a failure to reach the former standby is not reported of the new one", () 
   const next = choose();
   const { copiedTo, failingSince, at } = viewBackup(view(), unit).backup ?? {};
   assert.equal([copiedTo?.id, failingSince, at], [next, undefined, null]);
+});
+
+test("a new leader ends a run that began before it chose another standby, but not a later one", () => {
+  const { choose, lose, view } = scene();
+  lose(choose() ?? "");
+  choose(5_000);
+
+  const decide = (obeysSinceMs: number) => {
+    const of = (name: string) => ({ active: name === by ? "activating" : "active" });
+    const machines = new Map([["m1", { obeysSinceMs, units: { of, startedWith: () => undefined } }]]);
+    return decideFirstRun({ view: view(), machines, nowMs: 9_000, wallMs: 9_000 }, unit).task;
+  };
+
+  assert.equal([decide(4_000), decide(6_000)], [by, undefined]);
 });
 
 test("its machine reads the copies from its own disk, and the others by ssh", () => {
