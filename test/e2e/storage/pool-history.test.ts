@@ -52,6 +52,25 @@ test("unchanged data count as copied, without a snapshot or a line in the journa
   assert.equal(await versionsOn(standby), ["1", "2", "2"]);
 });
 
+test("the service continues although every run is killed during its pause", async () => {
+  const group = `$(findmnt -fnt cgroup2 -o TARGET)$(systemctl show -P ControlGroup ${SERVICE})`;
+  const freezer = await shell(home, `echo "${group}/cgroup.freeze"`);
+  const killer = `#!/bin/sh
+[ "$2" != snapshot ] || { cat ${freezer} >/run/at-kill; systemctl kill -s KILL flotilla-backup@${SERVICE}; exit 1; }
+exec /usr/bin/btrfs "$@"`;
+
+  await home.exec("sh", "-ec", 'echo "$1" >"$0"; chmod +x "$0"', "/usr/local/bin/btrfs", killer);
+  await shell(home, `: >/run/at-kill; touch ${FILE}`);
+  await waitUntil(
+    50_000,
+    "the service is thawed after a kill",
+    async () => (await shell(home, `cat /run/at-kill ${freezer}`)) === "1\n0",
+  );
+
+  await shell(home, "rm /usr/local/bin/btrfs");
+  await nextCopy(cluster, SERVICE);
+});
+
 test("after a failover, earlier snapshots are listed and restored from any machine", async () => {
   const earlier = await listed();
   await home.vanish();
