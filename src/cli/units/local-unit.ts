@@ -272,7 +272,7 @@ const missingFile = (source: string, name: string, path: string): FlotillaError 
     {
       at: source,
       hint: name.endsWith(".password")
-        ? `write a password there, for example with: (umask 077; openssl rand -hex 24 >${quote(path)})`
+        ? `write a password there, for example with: (umask 077; openssl rand -hex 24 >${quote(path)}), and give it to the clients`
         : "put attached files in the same directory as the unit file",
     },
   );
