@@ -370,6 +370,20 @@ test("a stream that ends early is no snapshot, wherever it is cut", () => {
   expectReplicated();
 });
 
+test("a standby that loses power between the stream and its completion has the whole snapshot", () => {
+  save();
+  change(write("table", 1));
+
+  // A copy of a mounted image has only what has reached the device.
+  on(
+    "home",
+    `ssh() { [[ $* != *" finish "* ]] || cp ${root}/standby.img ${root}/cut.img; command ssh "$@"; }; export -f ssh; btrfs-copy.sh save`,
+  );
+  host("umount standby; mv cut.img standby.img; mount -o loop,noatime standby.img standby");
+  on("home", `ssh root@standby btrfs 20 finish ${snapshots("home").at(-1)}`);
+  expectReplicated();
+});
+
 test("a connection that was opened with a revoked key is refused", () => {
   const request = `${root}/replica-access.sh key "btrfs 20 list_names" 0123`;
   host("echo 0123 >keys");

@@ -94,6 +94,8 @@ receive() { # NAME [PARENT]. The status is 96 for a device file, 97 without room
     status=$?
   [ ! -e "$alias" ] || remove "$alias"
   if [ $status = 0 ]; then
+    # The request that completes the snapshot may arrive after a power cut, which would have taken the cached data.
+    sync -f "$copies" || return
     [ ! -L "$copies/refused" ] || rm "$copies/refused"
     [[ $errors != *"deleting snapshot"* ]] || echo "$errors" >&2
     return 0
@@ -108,9 +110,8 @@ receive() { # NAME [PARENT]. The status is 96 for a device file, 97 without room
   return $status
 }
 
-finish() { # NAME [PINS]. A snapshot with its final name is complete, even after a power failure.
+finish() { # NAME [PINS] of a synced snapshot. With its final name it is complete, even after a power failure.
   note_pins "${2:-}"
-  sync -f "$copies"
   mv -T "$copies/.$1" "$copies/$1"
   sync -f "$copies"
   [ -z "$keep" ] || prune
@@ -346,6 +347,7 @@ snapshot() {
   trap thaw EXIT
   choose_name "$(list_names | tail -n 1 | cut -d_ -f1)" "$placement" 0
   capture >&2
+  sync -f "$copies"
   keep='' finish "$name" "0:${BACKUP_PINNED:-}"
   cut -d_ -f5 <<<"$name"
 }
