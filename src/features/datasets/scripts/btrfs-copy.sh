@@ -219,11 +219,11 @@ at_keeper() { # FUNCTION ARGUMENT... Runs the function as root on the standby.
   set_ssh_options
   # The service is down, and this key exchange takes 0.2 s longer than the others. The leader's connections do not use it either.
   [ "${BACKUP_STOPPED:-}" != yes ] || options=(-o 'KexAlgorithms=-sntrup*' -o ServerAliveCountMax=2 "${options[@]}")
-  # One login serves a whole run.
+  # One login serves a whole run, and ends with its unit. On an overloaded machine, seconds may pass before a request reaches it.
   if [[ -n ${RUNTIME_DIRECTORY:-} && -S /run/$connection/ssh ]]; then
     options+=(-S "/run/$connection/ssh")
   elif [ -n "${RUNTIME_DIRECTORY:-}" ]; then
-    options+=(-o ControlMaster=auto -o ControlPersist=5 -S "$RUNTIME_DIRECTORY/ssh")
+    options+=(-o ControlMaster=auto -o ControlPersist=60 -S "$RUNTIME_DIRECTORY/ssh")
   fi
   [[ $BACKUP_HOST != *" root@"* ]] || sudo=
   # BACKUP_HOST has several words: -p PORT USER@ADDRESS.
