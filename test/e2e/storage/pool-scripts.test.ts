@@ -384,6 +384,20 @@ test("a standby that loses power between the stream and its completion has the w
   expectReplicated();
 });
 
+test("a request that has lost its sender completes no snapshot that the next one is removing", () => {
+  save();
+  const before = snapshots("standby");
+
+  // The next request has deleted the subvolume, but not yet its directory.
+  on(
+    "standby",
+    `mkdir ${COPIES}/.9; exec 8<${COPIES}; flock 8
+    btrfs-copy.sh serve 20 finish 9 8<&- &
+    sleep 1; rm -rf ${COPIES}/.9; exec 8<&-; wait`,
+  );
+  assert.equal(snapshots("standby"), before);
+});
+
 test("a connection that was opened with a revoked key is refused", () => {
   const request = `${root}/replica-access.sh key "btrfs 20 list_names" 0123`;
   host("echo 0123 >keys");

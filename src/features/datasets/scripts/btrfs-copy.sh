@@ -112,7 +112,8 @@ receive() { # NAME [PARENT]. The status is 96 for a device file, 97 without room
 
 finish() { # NAME [PINS] of a synced snapshot. With its final name it is complete, even after a power failure.
   note_pins "${2:-}"
-  mv -T "$copies/.$1" "$copies/$1"
+  # If the connection has dropped, the sender's next request may be removing the snapshot.
+  flock -F "$copies" mv -T "$copies/.$1" "$copies/$1"
   sync -f "$copies"
   [ -z "$keep" ] || prune
 }
