@@ -8,7 +8,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { pinnedNodes } from "../../../src/bootstrap/node/choice.ts";
 import { skipFileIf } from "../../needs.ts";
-import { clusterFile, openCluster } from "../../tools/rig/cluster.ts";
+import { clusterFile, lossLimitLine, openCluster } from "../../tools/rig/cluster.ts";
 import { openPodmanRig, useOwnPodmanStorage } from "../../tools/rig/podman.ts";
 import { waitUntil } from "../../tools/rig/process.ts";
 import { type Machine, rigAvailable } from "../../tools/rig/rig.ts";
@@ -80,7 +80,7 @@ writeFileSync(`${operator}/bin/podman`, '#!/bin/sh\nPATH=/usr/sbin:/usr/bin exec
   mode: 0o755,
 });
 
-writeFileSync(`${operator}/cluster.toml`, clusterFile(rig, {}, "[lease]\nttl_ms = 15000\n"));
+writeFileSync(`${operator}/cluster.toml`, clusterFile(rig, {}, `${lossLimitLine}[lease]\nttl_ms = 15000\n`));
 await buildProbeImage(rig);
 
 // The crun of Debian 12 raises a limit, which the rig's machines may not do.
