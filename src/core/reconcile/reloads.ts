@@ -13,21 +13,14 @@ const GATHER_MS_MAX = 100;
 const BULK_WRITERS = 25;
 const BULK_GATHER_MS_MAX = 3_000;
 
-/**
- * systemd does nothing else during a reload, and a restart needs a dozen answers from it. If the units of an `apply` arrive one
- * after another, reloads that follow each other keep them all down until the last. So after a reload, systemd gets as much time for
- * other work, up to this limit.
- */
-const REST_MS_MAX = 2_000;
-
 export interface Reloads {
   /** Runs `write`, then waits for a reload that began after it. The reload may be skipped if `isLoaded` returns true. */
   around(write: () => Promise<void>, isLoaded?: () => Promise<boolean>): Promise<void>;
 }
 
 /**
- * Combines the daemon-reloads of many units, because each costs systemd 60 ms, and more with many units. A caller's reload
- * always begins after the call, and after the writes that are under way, unless those take too long.
+ * Combines the daemon-reloads of many units, because each costs systemd some 60 ms. A caller's reload always begins after
+ * the call, and after the writes that are under way, unless those take too long.
  */
 export function createReloads(clock: Clock, reload: () => Promise<void>): Reloads {
   let writing = 0;
@@ -36,18 +29,6 @@ export function createReloads(clock: Clock, reload: () => Promise<void>): Reload
   let cancelPause = () => {};
   let next: ReturnType<typeof arrange> | undefined;
   let current: Promise<void> = Promise.resolve();
-  let restsUntilMs = 0;
-
-  const reloadAndRest = async (): Promise<void> => {
-    const beganMs = clock.now();
-    await reload();
-    restsUntilMs = clock.now() + Math.min(clock.now() - beganMs, REST_MS_MAX);
-  };
-
-  const untilRested = async (): Promise<void> => {
-    await current.catch(() => {});
-    if (clock.now() < restsUntilMs) await sleep(clock, restsUntilMs - clock.now());
-  };
 
   const arrange = (isBulk: boolean) => {
     let begin = () => {};
@@ -56,13 +37,15 @@ export function createReloads(clock: Clock, reload: () => Promise<void>): Reload
     });
 
     const cancel = clock.after(isBulk ? BULK_GATHER_MS_MAX : GATHER_MS_MAX, begin);
-    let done = begun.then(untilRested).then((): Promise<void> => {
-      cancel();
-      next = undefined;
-      burst = writing;
-      current = reloadAndRest();
-      return current;
-    });
+    let done = begun
+      .then(() => current.catch(() => {}))
+      .then((): Promise<void> => {
+        cancel();
+        next = undefined;
+        burst = writing;
+        current = reload();
+        return current;
+      });
 
     let waiters = 0;
 

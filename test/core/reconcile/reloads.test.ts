@@ -56,24 +56,4 @@ test("a write that hangs does not block the reload of the others", async () => {
   assert.equal((await push([...staggered(100), 60_000])).asked, ["reload", "show"]);
 });
 
-/** When the reloads begin, if each takes `reloadMs`, and units are pushed at these times. */
-async function reloadTimes(reloadMs: number, pushesMs: readonly number[]): Promise<number[]> {
-  const clock = createVirtualClock();
-  const times: number[] = [];
-
-  const reloads = createReloads(clock, () => {
-    times.push(clock.now());
-    return sleep(clock, reloadMs);
-  });
-
-  const all = pushesMs.map((ms) => sleep(clock, ms).then(() => reloads.around(async () => {})));
-  await Promise.all([...all, clock.advance(100_000)]);
-  return times;
-}
-
-test("after a reload, systemd has as much time to start units, but no more than two seconds", async () => {
-  assert.equal(await reloadTimes(500, [0, 300, 600, 900, 1_200, 5_000]), [0, 1_000, 2_000, 5_000]);
-  assert.equal(await reloadTimes(30_000, [0, 300]), [0, 32_000]);
-});
-
 test.run();
