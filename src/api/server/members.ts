@@ -45,7 +45,7 @@ export type FindMember = (member: string | undefined) => MemberCall | undefined;
 
 /** Keeps connections to members. The cluster's CA identifies them, not their addresses. */
 export const createMemberAgent = (): https.Agent =>
-  // Node reuses no connection whose checkServerIdentity comes only from the request.
+  // Node 24.24 reuses no connection whose checkServerIdentity comes only from the request.
   new https.Agent({ keepAlive: true, checkServerIdentity: () => undefined, minVersion: "TLSv1.3" });
 
 /** All calls of members share their connections. */
