@@ -113,24 +113,34 @@ test("a persistent timer runs once for each date, across moves and a failover", 
 
 test("a date runs once during a partition", async () => {
   const runs = `${rig.storage.directory}/ticks`;
-  const lines = () => (existsSync(runs) ? readFileSync(runs, "utf8").trim().split("\n") : []);
+  const lines = () => (existsSync(runs) ? readFileSync(runs, "utf8").split("\n").filter(Boolean) : []);
   const command = "ExecStart=/bin/sh -c 'echo $$(($$(date +%%s) / 5)) %H >>/srv/nas/ticks'";
 
   await expect("submit", write("tick.service", "[Service]", "Type=oneshot", command));
 
-  // It comes under the lease while it runs, as after an upgrade.
   const timer = (more = "") =>
     write("tick.timer", "[Timer]", "OnCalendar=*:*:0/5", "AccuracySec=100ms", "Persistent=true", more);
   await expect("start", timer("[X-Flotilla]\nExclusive=no"));
+
+  // It comes under the lease while it runs, as after an upgrade. The copy on a lost machine postpones that until the release has
+  // ended; otherwise the two would race, and the release could restart the timer twice.
+  const former = await scene.home("tick.timer");
+  await former.vanish();
+  await waitUntil(LIMIT_MS, "it fails over", () => lines().some((line) => !line.endsWith(former.name)));
   await expect("start", "--replace", timer());
-  await waitUntil(LIMIT_MS, "the job runs", () => lines().length > 0);
 
   const home = await scene.home("tick.timer");
-  await waitUntil(LIMIT_MS, "it has a gate", async () =>
-    (await home.exec("find", "/run/flotilla", "-name", "tick.timer")).includes("placed"),
-  );
-  const journal = await home.exec("journalctl", "-u", "tick.timer");
-  assert.is(journal.match(/Started/g).length, 2, journal);
+  const starts = async () => (await home.exec("journalctl", "-u", "tick.timer")).match(/Started/g).length;
+  const hasGate = async () =>
+    (await home.exec("find", "/run/flotilla", "-name", "tick.timer")).includes("placed");
+
+  const startsBefore = await starts();
+  assert.not.ok(await hasGate());
+  await former.boot();
+  await scene.untilWhole();
+  await waitUntil(LIMIT_MS, "it has a gate", hasGate);
+  assert.is(await starts(), startsBefore);
+  writeFileSync(runs, "");
 
   home.partition();
   try {
