@@ -233,7 +233,7 @@ function backupUnitsOfPrimary(template: string, declared: DataOptions, files: Un
 
   return [
     // Each leader derives this unit again, whichever release it has.
-    withEmbeddedPrograms(parseUnitWith(names.backup, text, secret)),
+    withEmbeddedPrograms({ name: names.backup, text, attachments: secret }),
     parseUnitWith(names.timer, timerText(template, 3, data.intervalMs), []),
   ];
 }

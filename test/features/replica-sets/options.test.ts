@@ -1,7 +1,7 @@
 import "../../features.ts";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseUnit } from "../../../src/core/unit/unit.ts";
+import { parseUnit, parseUnitWith } from "../../../src/core/unit/unit.ts";
 import { primaryUnitsFor } from "../../../src/features/replica-sets/scripts.ts";
 
 const SET = "PrimaryHook=/bin/hook\nData=/srv/db";
@@ -21,6 +21,15 @@ test("the address belongs to the primary unit, not to the instance", () => {
     primaryUnitsFor(instance).map(({ name }) => name),
     ["flotilla-primary@db.service", "flotilla-address@192.0.2.50.service"],
   );
+});
+
+test("the long backup unit of a replica set is parsed once for all instances", () => {
+  const text = `[Service]\nExecStart=/bin/db\n[X-Flotilla]\n${SET}\nDataBackup=/srv/nas/db\n`;
+  const files = [{ kind: "file", name: "restic.env", text: "RESTIC_PASSWORD=x\n" }];
+  const backupOf = (name) =>
+    primaryUnitsFor(parseUnitWith(name, text, files)).find((unit) => unit.name.endsWith("backup@db.service"));
+
+  assert.is(backupOf("db@1.service").flotilla, backupOf("db@2.service").flotilla);
 });
 
 test("an invalid replica set is refused with its line", () => {

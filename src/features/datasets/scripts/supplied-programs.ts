@@ -27,8 +27,15 @@ const requestedProgram = (name: string, text: string): string | undefined =>
 
 const callsBtrfsScript = (text: string): boolean => text.includes(`%n/${BTRFS_SCRIPT}`);
 
-/** A derived unit that contains its programs, and so needs none supplied. */
-export function withEmbeddedPrograms({ name, text, attachments }: Unit): Unit {
+/**
+ * A derived unit that contains its programs, and so needs none supplied. Do not parse the short text first: it would displace the
+ * long one from the parser's cache, and the check of a replica set's three instances could then exceed its time limit.
+ */
+export function withEmbeddedPrograms({
+  name,
+  text,
+  attachments,
+}: Pick<Unit, "name" | "text" | "attachments">): Unit {
   const embedded = text.replace(INPUT, (_line, _file, program, kind) => programLines(program, kind));
   if (!callsBtrfsScript(text)) return parseUnitWith(name, embedded, attachments);
 
