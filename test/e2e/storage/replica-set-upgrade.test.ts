@@ -55,7 +55,11 @@ test("the upgrade restarts no instance, and the new checks apply", async () => {
 test("a standby from before the upgrade that is promoted by hand wins no election", async () => {
   const { primary, standbys } = await untilInSync(cluster);
   const stray = ["SET synchronous_commit = local", "CREATE TABLE stray AS SELECT generate_series(1, 200000)"];
-  await sqlOn(standbys[0].host, "SELECT pg_promote()", ...stray);
+
+  // The cluster stops such a server as soon as it notices, which may be before these statements end.
+  await sqlOn(standbys[0].host, "SELECT pg_promote()", ...stray).catch((error) =>
+    assert.match(error.message, "due to administrator command", error.message),
+  );
   await primary.host.vanish();
   await primary.host.boot();
 
