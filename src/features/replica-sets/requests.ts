@@ -203,7 +203,8 @@ function warningsOfAccess(view: View, unit: Unit): UnitWarning[] {
 
 export const hooks: RequestHooks = {
   warnings: warningsOfAccess,
-  checkSubmission: { prepared: ({ leader, units }) => checkReplicaSets(leader.view, units) },
+  // Before the machines are asked for files: otherwise a single server of that name would be offered an instance's directory.
+  checkSubmission: { parsed: ({ leader, units }) => checkReplicaSets(leader.view, units) },
   checkSeparate: (part) => {
     const template = templateOfPrimaryUnit(part);
     if (template === undefined) return;

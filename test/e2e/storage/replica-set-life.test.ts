@@ -83,18 +83,10 @@ test("a single server is converted with its data, but not while it exists", asyn
   assert.is(await orders(), "1");
   assert.match((await scene.ctl(["cluster", "status"])).stdout, /made logged .*postgres\.public\.orders/);
   assert.match(await applySet(), /^\d+ unchanged/m);
-  assert.match(
-    (
-      await refused(
-        "start",
-        "postgresql.service.njk",
-        "--set=name=db",
-        "--set=mount=/srv/local",
-        "--set=local=yes",
-      )
-    ).stderr,
-    "replica set db@.service",
-  );
+
+  const single = ["name=db", "mount=/srv/local", "local=yes"].map((one) => `--set=${one}`);
+  const late = await refused("start", "postgresql.service.njk", ...single);
+  assert.match(late.stderr, "replica set db@.service", late.stderr);
 });
 
 test("a drain switches over, and the names and the address follow the primary", async () => {
