@@ -57,7 +57,8 @@ export function createSnapshots(off: ReadonlySet<string>, full: ReadonlySet<stri
       const isThere = command.kind === "newest-data" && command.machine === chosen?.machines.at(-1);
       if (!chosen || !isThere || command.unit !== keeping.unit || command.origin === "stale") return;
 
-      const hasSnapshot = all.slice(chosen.after).some(({ on }) => on === command.machine);
+      // Older snapshots there may be from an earlier turn as the standby, and do not end the fallback.
+      const hasSnapshot = all.slice(chosen.after).at(-1)?.on === command.machine;
       const machines = chosen.machines.filter((machine) => machine !== command.machine);
       chosen = hasSnapshot || machines.length === 0 ? null : { ...chosen, machines };
     },
