@@ -4,7 +4,7 @@ import { edit, type Mutant, ofScene, violations } from "./mutant.ts";
 const datesAsRecorded = [
   ["features/datasets/controller/leader-clock.ts", "!isDue(next)", "true"],
   ["features/datasets/state/dataset.ts", "at > limit + STEP_MS_MIN", "false"],
-  ["features/datasets/decisions/replication.ts", "...(isNumbered && { number: copy.number })", ""],
+  ["features/datasets/decisions/replication.ts", "isNumbered && { number: copy.number }", "undefined"],
 ] as const;
 
 export const clockMutants: Readonly<Record<string, Mutant>> = {
