@@ -37,7 +37,11 @@ export interface LocalOrderOptions {
 /** The units whose starts bring a job that systemd orders before a job of the start of `unit`. */
 function startsBefore(view: View, unit: string): string[] {
   const { catalog, state } = view;
-  const pulledIn = new Set(closureOf(unit, (one) => dependenciesOf(catalog, one)));
+
+  // Generated units count too. Otherwise each container of a project would wait for all others, as the pullers of its restore unit.
+  const pulledIn = new Set(
+    closureOf(unit, (one) => [...dependenciesOf(catalog, one), ...catalog.requirements(one)]),
+  );
   const direct = catalog.predecessors(unit);
 
   const indirect = [...pulledIn]

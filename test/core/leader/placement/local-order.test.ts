@@ -34,6 +34,13 @@ async function open() {
   };
 }
 
+function neverFinishStarts(machine) {
+  machine.link.start = (unit) => {
+    machine.become(unit, "activating/start");
+    return new Promise(() => {});
+  };
+}
+
 const chain = (place, ofC = "") => ({
   "a.service": service("After=b.service", place === withA ? "" : place),
   "b.service": service("", place),
@@ -94,10 +101,7 @@ test("the order extends to the units that a start pulls in", async () => {
 
 test("a unit waits while its predecessor waits for a slow unit on another machine, and says so", async () => {
   const { start, asked, machines, pass, leader } = await open();
-  machines.m2.link.start = (unit) => {
-    machines.m2.become(unit, "activating/start");
-    return new Promise(() => {});
-  };
+  neverFinishStarts(machines.m2);
 
   await start({
     "a.service": service("After=b.service", on("m1")),
@@ -107,6 +111,28 @@ test("a unit waits while its predecessor waits for a slow unit on another machin
 
   await pass(100_000);
   assert.equal([asked("m1"), viewUnit(leader, "a.service").pending], ["", "start of b.service"]);
+});
+
+test("units that require one service with data do not wait for each other", async () => {
+  const { asked, machines, requests, settled } = await open();
+  neverFinishStarts(machines.m2);
+
+  const user = (more = "") => service("Requires=d.service\nAfter=d.service", more);
+
+  const units = [
+    {
+      name: "d.service",
+      text: job("", `${on("m1")}\n[X-Flotilla]\nData=/var/lib/d\nDataBackup=/srv/nas/d`),
+      files: [{ kind: "file", name: "restic.env", text: "RESTIC_PASSWORD=p" }],
+    },
+    { name: "e.service", text: user() },
+    { name: "f.service", text: user() },
+    { name: "waiting.service", text: user("[X-Flotilla]\nAfter=slow.service") },
+    { name: "slow.service", text: service("", on("m2")) },
+  ];
+
+  await settled(requests.submit(units, { desired: "launched", replace: true }, "start"));
+  assert.is(asked("m1").split(" ").sort().join(" "), "d e f");
 });
 
 const neverStarting = {
