@@ -134,7 +134,9 @@ for (const [name, steps] of Object.entries({
   nftables: ["systemctl restart nftables", "systemctl stop nftables"],
   ufw: [`ufw allow ${clusterPorts}/tcp; ufw --force enable`, "ufw reload", "ufw disable"],
   firewalld: [
-    `firewall-offline-cmd ${clusterPorts.map((port) => `--add-port=${port}/tcp`).join(" ")}; systemctl start firewalld`,
+    // Where it is enabled, as on Debian, that service would undo the damage of the reload before the test has seen it.
+    `systemctl mask netavark-firewalld-reload
+    firewall-offline-cmd ${clusterPorts.map((port) => `--add-port=${port}/tcp`).join(" ")}; systemctl start firewalld`,
     "firewall-cmd --reload",
     "systemctl stop firewalld",
   ],
