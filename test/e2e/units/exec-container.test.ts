@@ -82,10 +82,11 @@ test("the container of run answers to none of the service's names, and no proces
 });
 
 test("variables reach a container, and override its own", async () => {
-  const variables = ["-e", "NAME=a 'b'", "-e", "HOME=/h", "-e", "a.b=c", "-e", "TEXT=x\ny"];
+  const assignments = ["NAME=a 'b'", "HOME=/h", "a.b=c", "TEXT=x\ny"];
   for (const mode of ["exec", "run"]) {
-    const printed = await output(mode, ...variables, "blog-db", "printenv", "NAME", "HOME", "a.b", "TEXT");
-    assert.is(printed, "a 'b'\n/h\nc\nx\ny\n");
+    const printed = await output(mode, ...assignments.flatMap((one) => ["-e", one]), "blog-db", "env");
+    for (const one of assignments) assert.match(`\n${printed}`, `\n${one}\n`, `${mode}: ${printed}`);
+    assert.is(printed.match(/^HOME=/gm).length, 1);
   }
 });
 
