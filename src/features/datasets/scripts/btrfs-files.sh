@@ -17,7 +17,8 @@ refuse_mounts() { # a snapshot contains them only as empty directories
 take_snapshot() { # SUBVOLUME SNAPSHOT. The snapshots of nested subvolumes go into numbered subdirectories.
   local child count=0
   btrfs subvolume snapshot -r "$1" "$2/data" >/dev/null
-  while IFS= read -r -d '' child; do
+  # This must be a pipeline: bash 5.2 sometimes reports a failure when it waits for a process substitution that has succeeded.
+  nested_subvolumes "$1" | while IFS= read -r -d '' child; do
     mkdir "$2/$((++count))"
     printf '%s\0' "$child" >"$2/$count/path"
     # The service may replace a part of the path with a link at any time.
@@ -26,8 +27,7 @@ take_snapshot() { # SUBVOLUME SNAPSHOT. The snapshots of nested subvolumes go in
         fail backup-changing "the subvolume $1/$child was moved"
       take_snapshot . "$2/$count"
     )
-  done < <(nested_subvolumes "$1")
-  wait $!
+  done
 }
 
 edit_snapshot() { # SNAPSHOT COMMAND...

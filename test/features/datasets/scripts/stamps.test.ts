@@ -152,6 +152,12 @@ test("a stamp that cannot be written does not prevent a backup", () => {
   assert.not.ok(existsSync(`${root}/target`));
 });
 
+test("a backup fails if the nested subvolumes cannot be listed, because it might lack their files", () => {
+  writeFileSync(`${root}/unlistable`, "");
+  assert.throws(() => run("save"), /cannot list/);
+  assert.is(readdirSync(`${root}/standby.copies`).length, 1);
+});
+
 test("a snapshot from a clock that was ahead does not stay the latest", () => {
   setClock(3600);
   run("save");

@@ -8,7 +8,7 @@ btrfs() {
     'subvolume find-new '*) echo "transid marker was $(<"$ROOT/generation")" ;;
     'subvolume show '"$ROOT"/standby*) ;;
     'subvolume show '*) echo "Gen at creation: $(<"$3/../generation")" ;;
-    'subvolume list '*) ;;
+    'subvolume list '*) [ ! -e "$ROOT/unlistable" ] || { echo "ERROR: cannot list" >&2 && return 1; } ;;
     'subvolume snapshot -r '*) cp -a "$4" "$5" && cp "$ROOT/generation" "$5/.." ;;
     'subvolume snapshot '*) cp -a "$3" "$4" ;;
     'subvolume delete '*) rm -r "${@:3}" ;;
