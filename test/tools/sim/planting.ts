@@ -2,7 +2,7 @@ import { mkdir, readFile, rm } from "node:fs/promises";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { build, type Plugin } from "esbuild";
 import { embedScripts, engineAlone } from "../../../src/build/bundle-scripts.mjs";
-import type { Edit } from "./mutants/mutant.ts";
+import { applyEdits, type Edit } from "./mutants/mutant.ts";
 import { mutants } from "./mutants/mutants.ts";
 import type { Outcome } from "./outcome.ts";
 import type { simulate } from "./whole/run.ts";
@@ -53,17 +53,12 @@ function edited(edits: readonly Edit[]): Plugin {
   return {
     name: "planted",
     setup: (bundle) => {
-      for (const file of new Set(edits.map((edit) => edit.file))) {
+      for (const [file, own] of Map.groupBy(edits, (edit) => edit.file)) {
         const filter = new RegExp(`/${file.replaceAll(".", "\\.")}$`);
-        bundle.onLoad({ filter }, async ({ path }) => {
-          let contents = await readFile(path, "utf8");
-          for (const { find, replace } of edits.filter((edit) => edit.file === file)) {
-            if (contents.split(find).length !== 2) throw new Error(`${file} has not once: ${find}`);
-            contents = contents.replace(find, () => replace);
-          }
-
-          return { contents, loader: "ts" };
-        });
+        bundle.onLoad({ filter }, async ({ path }) => ({
+          contents: applyEdits(await readFile(path, "utf8"), own),
+          loader: "ts",
+        }));
       }
     },
   };

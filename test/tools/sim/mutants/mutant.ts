@@ -34,6 +34,14 @@ export interface Edit {
   readonly replace: string;
 }
 
+/** Applies the edits of one file to its text. Throws unless each text that is replaced occurs exactly once. */
+export const applyEdits = (source: string, edits: readonly Edit[]): string =>
+  edits.reduce((text, { file, find, replace }) => {
+    if (text.split(find).length !== 2)
+      throw new Error(`${file} must contain this text exactly once: ${find}`);
+    return text.replace(find, () => replace);
+  }, source);
+
 /** In the simulator itself, where the name of the mutant is asked for. */
 export const planted = (breaks: string, expect: RegExp): Mutant => ({ breaks, expect, edits: [] });
 
