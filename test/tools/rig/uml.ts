@@ -184,6 +184,8 @@ export function umlChassis(
       ],
       ...[`ubda=${directory}/disk`, `ubdb=${directory}/data`, "root=/dev/ubda", "rw", card, "net.ifnames=0"],
       ...["con0=null,fd:1", "con=null", "ssl=null", "loglevel=5", "systemd.show_status=0", "noreboot"],
+      // user-mode-linux 7.2 corrupts its page tables when a process that has an io_uring forks, as Node does.
+      "sysctl.kernel.io_uring_disabled=2",
     ],
     bootId: () => {
       if (!existsSync(`${directory}/seen/boot_id`)) return undefined;
