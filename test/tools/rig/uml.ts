@@ -37,7 +37,9 @@ export async function prepareUml(say: (line: string) => void): Promise<void> {
 
 /** XFS needs 300 MB. */
 const DATA_DISK_BYTES = 320 * 2 ** 20;
-const EXEC_LIMIT_MS = 60_000;
+
+/** This only ends a command that hangs. Writing 1 GB to a volume that must grow takes more than a minute. */
+const EXEC_LIMIT_MS = 180_000;
 
 const supervise = fileURLToPath(new URL("./supervise-uml.sh", import.meta.url));
 
@@ -195,8 +197,10 @@ export function umlChassis(
       new Promise((resolve, reject) => {
         const limits = { timeout: EXEC_LIMIT_MS, maxBuffer: 64 << 20 };
         execFile("ssh", ssh(argv), limits, (error, stdout, stderr) => {
-          if (error === null) resolve(stdout);
-          else reject(new Error(`${argv.join(" ")}: exit ${error.code}: ${(stderr || stdout).trim()}`));
+          if (error === null) return resolve(stdout);
+
+          const end = error.killed ? `not finished after ${EXEC_LIMIT_MS / 1000} s` : `exit ${error.code}`;
+          reject(new Error(`${argv.join(" ")}: ${end}: ${(stderr || stdout).trim()}`));
         });
       }),
     shutDown: async (how) => {
