@@ -1,6 +1,9 @@
-import { spawnSync } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
+import { text } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { filesDirectory } from "../../../src/core/lease/paths.ts";
@@ -39,7 +42,7 @@ systemctl() { return 3; }
 getent() { [ -n "$HAS_DNS" ] && echo "192.0.2.7 STREAM $2"; }
 exec 3>&1`;
 
-function protect(name, settings, HAS_NFT, HAS_DNS = "") {
+function scriptOfMachine(name, settings) {
   const [files, run] = [`${directory}/${name}`, `${directory}/${name}/run`];
   for (const path of [run, `${files}/shop-db.service`]) mkdirSync(path, { recursive: true });
   writeFileSync(`${files}/shop-db.service/shop-db.container`, "");
@@ -49,7 +52,11 @@ function protect(name, settings, HAS_NFT, HAS_DNS = "") {
   );
   if (settings) writeFileSync(`${run}/settings`, settings);
 
-  const script = firewallScript.replaceAll(filesDirectory, files).replace("/run/flotilla-firewall", run);
+  return firewallScript.replaceAll(filesDirectory, files).replace("/run/flotilla-firewall", run);
+}
+
+function protect(name, settings, HAS_NFT, HAS_DNS = "") {
+  const script = scriptOfMachine(name, settings);
   const options = { encoding: "utf8", env: { PATH: process.env["PATH"], HAS_NFT, HAS_DNS } };
   const { status, stdout, stderr } = spawnSync(
     "bash",
@@ -99,6 +106,50 @@ test("without nft, routing rules keep a routed port from answering", () => {
     protect("bare", undefined, ""),
     /to 192.0.2.9 goto 76\n.*sport 8081 goto 76\n-4 rule add .* sport 8081 prohibit/,
   );
+});
+
+/** Makes these calls while another process has the lock. Returns the status of each, and how many of them wrote rules. */
+async function callTogether(name, calls, changes = "") {
+  const script = scriptOfMachine(
+    name,
+    "\n\n\n192.0.2.1\nlink shop_app.replicas 169.254.64.1 80 a.service 192.0.2.1 62000\n",
+  );
+  const holder = spawn("flock", [`${directory}/${name}/run/lock`, "sh", "-c", "echo; cat"]);
+  await once(holder.stdout, "data");
+
+  const announced = 'flock() { echo >&2; command flock "$@"; }';
+  const callers = calls.map((call) =>
+    spawn(
+      "bash",
+      ["--norc", "-c", [standIns, announced, changes, script].join("\n"), "bash", ...call.split(" ")],
+      {
+        env: { PATH: process.env["PATH"], HAS_NFT: "yes", HAS_DNS: "" },
+      },
+    ),
+  );
+  const ends = callers.map((caller) => Promise.all([text(caller.stdout), once(caller, "close")]));
+  await Promise.all(callers.map(({ stderr }) => once(stderr, "data")));
+
+  // The script's clock counts hundredths of a second.
+  await sleep(20);
+  holder.stdin.end();
+
+  const results = await Promise.all(ends);
+  return { statuses: results.map(([, [status]]) => status), runs: results.filter(([rules]) => rules).length };
+}
+
+test("one run serves all units that were waiting when it began, and no later one", async () => {
+  for (const call of ["protect", "link", "protect", "link"]) {
+    assert.equal(await callTogether("together", [call, call, call]), { statuses: [0, 0, 0], runs: 1 });
+  }
+});
+
+test("a run serves no other kind of call, and none if it fails", async () => {
+  assert.is((await callTogether("kinds", ["link", "protect", "protect 192.0.2.9"])).runs, 3);
+
+  const failing = 'nft() { [ "$1" != -f ] || { cat >&3 && false; }; }';
+  assert.equal(await callTogether("failing", ["protect", "protect"], failing), { statuses: [1, 1], runs: 2 });
+  assert.equal(await callTogether("failing", ["link", "link"], failing), { statuses: [0, 0], runs: 2 });
 });
 
 test.run();

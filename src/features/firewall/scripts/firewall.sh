@@ -377,12 +377,19 @@ remove_rules() {
   rm -r "$directory"
 } 2>/dev/null
 
+# A run writes the rules of all units, so it also serves the calls that were waiting when it began. Otherwise the containers of a
+# machine would start one after another after a boot.
 if [ $# -gt 0 ]; then
   [[ $1 == protect || -n $(declared link) ]] || exit 0
-  install -d -m 0700 "$directory" && exec 9>"$directory/lock" && flock 9 && survey || exit
+  read -r called _ </proc/uptime
+  install -d -m 0700 "$directory" && exec 9>"$directory/lock" && flock 9 || exit
+  last_run=$directory/last-$1
+  [ -s "$last_run" ] && read -r began call <"$last_run" && [ "$call" = "$*" ] && [ "${began/./}" -gt "${called/./}" ] && exit 0
+  read -r began _ </proc/uptime
+  survey || exit
   [ "$1" != protect ] || protect || exit
   # The service repeats what fails here.
-  [ -z "$(declared link)" ] || link
+  { [ -z "$(declared link)" ] || link; } && echo "$began $*" >"$last_run"
   exit 0
 fi
 
