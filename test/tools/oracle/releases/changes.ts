@@ -3,6 +3,13 @@
 import type { Exception } from "../compare.ts";
 import type { Trial } from "./judge.ts";
 
+const isOverrideRefused = ({ candidate }: Trial): boolean =>
+  candidate.status === 1 && candidate.output.includes("would override this unit");
+
+/** A refused submission stores none of its units, so later commands do not find them. */
+const followsRefusal = ({ previous }: Trial): boolean =>
+  previous !== undefined && (isOverrideRefused(previous) || followsRefusal(previous));
+
 export const changes: readonly Exception<Trial>[] = [
   {
     row: "rollout status --wait fails for a name that does not exist",
@@ -15,5 +22,12 @@ export const changes: readonly Exception<Trial>[] = [
     row: "apply fails while an unchanged unit is still starting",
     explains: ({ step, reference, candidate }, { kind }) =>
       kind === "status" && step.startsWith("apply") && reference.status === 0 && candidate.status === 6,
+  },
+  {
+    row: "a new unit that a file in /etc would override is refused",
+    explains: (trial, { kind }) =>
+      kind === "status" &&
+      (isOverrideRefused(trial) ||
+        (followsRefusal(trial) && /no unit matches|does not exist/.test(trial.candidate.output))),
   },
 ];
