@@ -324,12 +324,20 @@ function withExclusive(scenario: Scenario, name: string): Scenario {
   };
 }
 
-/** The scenario, and one more for each service that can be exclusive. The instances of a socket cannot. */
+/**
+ * The scenario, and one more for each service that can be exclusive. The instances of a socket cannot, and the cluster refuses a
+ * unit whose handler would be created from an exclusive template.
+ */
 function variantsOf(scenario: Scenario): Scenario[] {
-  const services = Object.keys(scenario.units).filter((name) => name.endsWith(".service"));
-  const candidates = Object.values(scenario.units).some((text) => text.includes("Accept=yes"))
-    ? []
-    : services;
+  const isMentioned = (part: string): boolean =>
+    Object.values(scenario.units).some((text) => text.includes(part));
+  const isHandlerTemplate = (name: string): boolean =>
+    isTemplate(name) && isMentioned(`OnFailure=${name.replace(".service", "")}`);
+
+  const candidates = Object.keys(scenario.units).filter(
+    (name) => name.endsWith(".service") && !isMentioned("Accept=yes") && !isHandlerTemplate(name),
+  );
+
   return [scenario, ...candidates.map((name) => withExclusive(scenario, name))];
 }
 
