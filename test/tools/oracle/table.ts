@@ -325,17 +325,19 @@ function withExclusive(scenario: Scenario, name: string): Scenario {
 }
 
 /**
- * The scenario, and one more for each service that can be exclusive. The instances of a socket cannot, and the cluster refuses a
- * unit whose handler would be created from an exclusive template.
+ * The scenario, and one more for each service that can be exclusive. The instances of a socket cannot. The cluster refuses a unit
+ * whose handler has an exclusive template, which only a scenario that deploys its own units can show.
  */
 function variantsOf(scenario: Scenario): Scenario[] {
   const isMentioned = (part: string): boolean =>
     Object.values(scenario.units).some((text) => text.includes(part));
-  const isHandlerTemplate = (name: string): boolean =>
-    isTemplate(name) && isMentioned(`OnFailure=${name.replace(".service", "")}`);
+  const stopsInstallation = (name: string): boolean =>
+    !scenario.steps[0]?.startsWith("deploy") &&
+    isMentioned(`OnFailure=${name.replace("@.service", "@%n")}`) &&
+    isTemplate(name);
 
   const candidates = Object.keys(scenario.units).filter(
-    (name) => name.endsWith(".service") && !isMentioned("Accept=yes") && !isHandlerTemplate(name),
+    (name) => name.endsWith(".service") && !isMentioned("Accept=yes") && !stopsInstallation(name),
   );
 
   return [scenario, ...candidates.map((name) => withExclusive(scenario, name))];
