@@ -8,7 +8,7 @@ import type { UnitView } from "../../../src/api/contract/unit.ts";
 import type { Machine } from "../rig/rig.ts";
 import type { Flotillactl, Result } from "./client.ts";
 import type { Copy } from "./copy.ts";
-import { isTemplate, parseStep, type Step } from "./scenario.ts";
+import { deploysOwnUnits, isTemplate, parseStep, type Step } from "./scenario.ts";
 
 export interface Manager {
   install(copies: readonly Copy[]): Promise<void>;
@@ -205,7 +205,7 @@ export function flotilla(client: Client, machine: Machine, flotillactl: Flotilla
 
       const files = copies.flatMap((copy) => {
         const written = writeUnits(`${copy.directory}/units`, copy, Object.keys(copy.scenario.units));
-        return copy.scenario.steps[0]?.startsWith("deploy") ? [] : written;
+        return deploysOwnUnits(copy.scenario) ? [] : written;
       });
 
       if (files.length > 0) {

@@ -55,6 +55,9 @@ export const EXCLUSIVE = "[X-Flotilla]\nExclusive=yes\n";
 
 export const isTemplate = (name: string): boolean => name.includes("@.");
 
+/** The units of any other scenario are submitted before its first step, together with those of its whole batch. */
+export const deploysOwnUnits = ({ steps }: Scenario): boolean => steps[0]?.startsWith("deploy") ?? false;
+
 /** The units that the scenario's unit `name` lists in any of these options. */
 export function namedBy({ units, hostUnits }: Scenario, name: string, ...options: string[]): string[] {
   const text = units[name] ?? units[name.replace(/@.*\./, "@.")] ?? hostUnits?.[name] ?? "";

@@ -1,11 +1,14 @@
 // The oracle's written scenarios. They follow systemd.unit(5) and the pages of the unit types, not Flotilla's source.
 // Each setup is walked through every command, first as it stands and then with one of its units exclusive.
+import { parseUnitName } from "../../../src/core/unit/name.ts";
 import {
   daemon,
+  deploysOwnUnits,
   EXCLUSIVE,
   failingJob,
   isTemplate,
   job,
+  namedBy,
   type Scenario,
   type Step,
   simpleDaemon,
@@ -329,16 +332,15 @@ function withExclusive(scenario: Scenario, name: string): Scenario {
  * whose handler has an exclusive template, which only a scenario that deploys its own units can show.
  */
 function variantsOf(scenario: Scenario): Scenario[] {
-  const isMentioned = (part: string): boolean =>
-    Object.values(scenario.units).some((text) => text.includes(part));
-  const stopsInstallation = (name: string): boolean =>
-    !scenario.steps[0]?.startsWith("deploy") &&
-    isMentioned(`OnFailure=${name.replace("@.service", "@%n")}`) &&
-    isTemplate(name);
+  const names = Object.keys(scenario.units);
+  const handlers = names.flatMap((name) => namedBy(scenario, name, "OnFailure", "OnSuccess"));
+  const isHandlerTemplate = (name: string): boolean =>
+    isTemplate(name) && handlers.some((handler) => parseUnitName(handler).template === name);
 
-  const candidates = Object.keys(scenario.units).filter(
-    (name) => name.endsWith(".service") && !isMentioned("Accept=yes") && !stopsInstallation(name),
-  );
+  const services = names.filter((name) => name.endsWith(".service"));
+  const candidates = Object.values(scenario.units).some((text) => text.includes("Accept=yes"))
+    ? []
+    : services.filter((name) => deploysOwnUnits(scenario) || !isHandlerTemplate(name));
 
   return [scenario, ...candidates.map((name) => withExclusive(scenario, name))];
 }
