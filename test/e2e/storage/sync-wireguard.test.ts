@@ -17,6 +17,8 @@ import { describeSyncCluster, runWithClusterFile } from "../fixtures/sync-cluste
 
 const site = await openKernelCluster(import.meta.url, {
   packages: ["drbd-utils", "xfsprogs", "wireguard-tools", "nftables"],
+  // The guards and the lease session take half of an emulated processor, and a container then needs minutes to start.
+  qemu: [{ processors: 2 }, { processors: 2 }],
 });
 
 await installPackages(console.log, [tcpdump]);

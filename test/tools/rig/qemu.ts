@@ -19,6 +19,8 @@ export const qemuPackages = ["linux-image-cloud-amd64", "tiny-initramfs", "udev"
 export interface QemuOptions {
   /** The default is 1,024. */
   readonly memoryMb?: number;
+  /** The default is 1. */
+  readonly processors?: number;
   /** Appended to the kernel's command line. */
   readonly kernelArguments?: readonly string[];
 }
@@ -52,7 +54,7 @@ function emulatorCommand(): string[] {
 
 /** The host controls the machine as it does one of user-mode-linux: through SSH, a tap device and a file with the boot ID. */
 export function qemuChassis(o: Parameters<typeof umlChassis>[0] & QemuOptions): Chassis {
-  const { directory, fullName, address, memoryMb = 1_024, kernelArguments = [] } = o;
+  const { directory, fullName, address, memoryMb = 1_024, processors = 1, kernelArguments = [] } = o;
   const octets = address.split(".").map((part) => Number(part).toString(16).padStart(2, "0"));
 
   const commandLine = [
@@ -73,7 +75,7 @@ export function qemuChassis(o: Parameters<typeof umlChassis>[0] & QemuOptions): 
     supervisor: [
       ...["bash", script("supervise-uml.sh"), directory, portOf(fullName), cgroupsOf(fullName).join(" ")],
       ...[...emulatorCommand(), "-nodefaults", "-no-reboot", "-display", "none", "-accel", "tcg"],
-      ...["-cpu", "qemu64,+rdrand", "-m", String(memoryMb)],
+      ...["-cpu", "qemu64,+rdrand", "-smp", String(processors), "-m", String(memoryMb)],
       ...["-kernel", `${directory}/vmlinuz`, "-append", commandLine.join(" ")],
       ...[...disk("disk", "nvme,serial=rig"), ...disk("data", "virtio-blk-pci")],
       ...["-netdev", `tap,id=net,ifname=${portOf(fullName)},script=no,downscript=no`],
