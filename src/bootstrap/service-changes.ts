@@ -5,7 +5,7 @@
 import { isLeasedTimer } from "../core/schedule/exclusive.ts";
 import type { View } from "../core/schedule/view.ts";
 import { storedUnits } from "../core/schedule/wanted.ts";
-import { faultsOf } from "../core/unit/environment-file.ts";
+import { attachedEnvironmentOf, faultsOf, withoutMark } from "../core/unit/environment-file.ts";
 import { parseUnitName } from "../core/unit/name.ts";
 import { isPart, type Unit } from "../core/unit/unit.ts";
 import { allowedNetworks } from "../features/containers/decisions/allowed-networks.ts";
@@ -86,10 +86,13 @@ const checkNetworks: Check = (view, unit) => {
     : undefined;
 };
 
-const checkJob: Check = ({ catalog }, unit) =>
-  unit.isOneshot && isRecordedJob(catalog, unit)
+const checkJob: Check = ({ catalog }, unit) => {
+  if (!isRecordedJob(catalog, unit)) return;
+
+  return unit.isOneshot
     ? "will not run again after a move, reboot or start, once it has completed; move work that every start needs into an entrypoint"
-    : undefined;
+    : "will not run again after a move, reboot or start, if it exits with 0; if it must, give it restart: unless-stopped";
+};
 
 const checkReplicas: Check = (_view, unit) =>
   unit.isTemplate && replicaNetworkOf(unit) !== undefined
@@ -104,7 +107,7 @@ const renderings: readonly (readonly [rendering: RegExp, change: string])[] = [
   ],
   [
     /^Description=(Sentinel for )?Redis group /m,
-    "will be refused by the next apply until it has a password, and then admit only private networks; stop all instances, write one to NAME.password beside the unit, and name other networks in clients",
+    "will be refused by the next apply until it has a password or is bound to loopback, and then admit only private networks, and take no writes without a replica; stop all instances, write the password to NAME.password beside the unit, name other networks in clients, and give a group of one min_replicas=0",
   ],
   [
     /^Description=PostgreSQL \S+ on \/[\s\S]* -es prepare .*\/flotilla-files\//m,
@@ -140,8 +143,16 @@ const checkBackupScript: Check = (view, unit) =>
     ? "has a faulty script that this version cannot repair; first run flotillactl backup upgrade with the former version"
     : undefined;
 
+const checkMarks: Check = (view, unit) => {
+  const marked = attachedEnvironmentOf(unit).find((file) => withoutMark(file) !== file);
+  return marked && isOwnFile(view, unit)
+    ? `will be restarted by the next apply, and then get the variable that follows the byte-order mark in ${marked.name}; choose the time`
+    : undefined;
+};
+
 const checkFaults: Check = (view, unit) => {
-  const faults = isOwnFile(view, unit) ? faultsOf(unit).map(({ at, message }) => `${at}: ${message}`) : [];
+  const applied = { ...unit, attachments: unit.attachments.map(withoutMark) };
+  const faults = isOwnFile(view, unit) ? faultsOf(applied).map(({ at, message }) => `${at}: ${message}`) : [];
   return faults.length > 0
     ? `will keep running, but its next change is refused until you correct ${faults.join("; ")}`
     : undefined;
@@ -156,6 +167,7 @@ const checks: readonly Check[] = [
   checkReplicas,
   checkRendering,
   checkBackupScript,
+  checkMarks,
   checkFaults,
 ];
 

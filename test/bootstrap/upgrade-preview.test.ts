@@ -25,9 +25,9 @@ const refusalOf = (client, file = {}, run = runWith(file)) =>
   previewUpgrade(run, client).then(() => "", describeError);
 
 /** The warnings about a recorded cluster to which `added` units belong too. */
-function warningsOf(release, limit: string, added: Record<string, string> = {}): string[] {
+function warningsOf(release, limit: string, added = {}, files = []): string[] {
   const restore = decodeBackup(release.text("snapshot"), release.commit);
-  for (const [name, text] of Object.entries(added)) restore.state.units.set(name, { name, text });
+  for (const [name, text] of Object.entries(added)) restore.state.units.set(name, { name, text, files });
 
   const run = { ...runWith({ max_data_loss: limit }), restore };
   previewRestore(run);
@@ -78,6 +78,7 @@ test("names the services of the latest release's cluster that will behave differ
     /^notes.service will fail over only if /,
     /^pg@.service will take the password of postgres from its file/,
     /^scratch.service will not leave the machine that has \/var\/lib\/scratch.* DataStandby=yes/,
+    /^shop-cache.service will not run again .* if it exits with 0.* restart: unless-stopped/,
     /^shop-migrate.service will not run again /,
     /^shop.service will admit other networks and hosts only to its published ports/,
   );
@@ -126,6 +127,33 @@ test("names faults, replicas and a backup that nothing restores, but no unit who
     /^new-b.service will wait for its failed machine, because no unit restores its backup/,
     /^new-c@.service will get a network of its own/,
   );
+});
+
+test("announces a restart for a byte-order mark, which apply removes", () => {
+  const added = {
+    "new.service":
+      "[Service]\nExecStart=/bin/x\nEnvironmentFile=/run/flotilla-files/%n/a.env\n[X-Flotilla]\nFile=a.env\n",
+  };
+
+  const linesFor = (text: string) =>
+    warningsOf(latest, "5min", added, [{ kind: "file", name: "a.env", text, mode: 0o644 }]).filter((line) =>
+      line.startsWith("new."),
+    );
+
+  expectLines(linesFor("\uFEFFA=1\n"), /will be restarted by the next apply.* a\.env/);
+  expectLines(
+    linesFor("\uFEFFA=1\nexport B=2\n"),
+    /will be restarted/,
+    /correct a.env:2: [^;]*; remove that word$/,
+  );
+  expectLines(linesFor("\uFEFF# comment\nA=1\n"));
+});
+
+test("tells a Redis group that a master without a replica will refuse writes", () => {
+  const added = {
+    "new@.service": "[Unit]\nDescription=Redis group new, instance %i\n[Service]\nExecStart=/bin/x\n",
+  };
+  assert.match(warningsOf(latest, "5min", added).join("\n"), /^new@.service .*min_replicas=0/m);
 });
 
 test("names no derived unit in the cluster of any release", () => {

@@ -7,11 +7,7 @@ import { basename, dirname, extname, join } from "node:path";
 import type { UnitView } from "../../api/contract/unit.ts";
 import { quote } from "../../core/machine/ssh/shell.ts";
 import { attachmentBytesMax, attachmentsMax, dropInMode, listedName } from "../../core/unit/attachment.ts";
-import {
-  attachedEnvironmentOf,
-  faultsOfEnvironment,
-  parseEnvironmentFile,
-} from "../../core/unit/environment-file.ts";
+import { attachedEnvironmentOf, faultsOfEnvironment, withoutMark } from "../../core/unit/environment-file.ts";
 import type { Warning } from "../../core/unit/parse-context.ts";
 import { type GivenFile, parseUnit, parseUnitWith, type Unit } from "../../core/unit/unit.ts";
 import { checksumFile } from "../../features/artifacts/options.ts";
@@ -109,12 +105,6 @@ export async function readLocalUnit(
     ...(owner === undefined ? {} : { secretsOf: owner }),
   };
 }
-
-/** systemd would drop a variable that follows a byte-order mark. A harmless mark stays, because a changed file restarts the unit. */
-const withoutMark = (file: GivenFile): GivenFile =>
-  parseEnvironmentFile(file.text).faults.length > 0
-    ? { ...file, text: file.text.replace(/^\uFEFF/, "") }
-    : file;
 
 /** Repositories, and what editors and macOS leave behind. */
 const litter = /^(\.git|\.DS_Store|\..*\.sw[a-p]|\.?#.*|.*~)$/;

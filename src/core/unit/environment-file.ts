@@ -105,6 +105,12 @@ function faultOfValue(quoted: string, rest: string): string | undefined {
   return undefined;
 }
 
+/** systemd would drop a variable that follows a byte-order mark. A harmless mark stays, because a changed file restarts the unit. */
+export const withoutMark = <File extends { readonly text: string }>(file: File): File =>
+  file.text.startsWith("\uFEFF") && parseEnvironmentFile(file.text).faults.length > 0
+    ? { ...file, text: file.text.slice(1) }
+    : file;
+
 export const attachedFile = ({ attachments }: Unit, name: string | undefined): Attachment | undefined =>
   attachments.find((file) => file.kind === "file" && file.name === name);
 
