@@ -14,7 +14,8 @@ export const equivalents: Readonly<Record<string, string>> = {
   stats: "flotillactl ps shows the CPU and memory that each service uses",
   config:
     "flotillactl render compose.yaml prints the units of a project, and flotillactl diff . compares them with the cluster",
-  "deploy|create": "to deploy the units or the project in a directory, run flotillactl apply DIRECTORY",
+  "deploy|create|upload":
+    "to deploy the units or the project in a directory, run flotillactl apply DIRECTORY",
   install:
     "to install Flotilla on machines, run flotillactl init HOST... and flotillactl bootstrap cluster.toml; to deploy a service, run flotillactl apply DIRECTORY",
   "upgrade|update":
@@ -24,7 +25,8 @@ export const equivalents: Readonly<Record<string, string>> = {
   enable: "run flotillactl start UNIT; a started unit also starts after a reboot",
   "disable|kill": "run flotillactl stop UNIT; it stays stopped after a reboot",
   reload: "to release changed files, run flotillactl apply DIRECTORY; otherwise run flotillactl restart UNIT",
-  "ls|get|services": "flotillactl ps lists the services, and flotillactl machine list the machines",
+  "ls|get|service|services|unit|units":
+    "flotillactl ps lists the services, and flotillactl machine list the machines",
   "inspect|describe":
     "flotillactl why UNIT explains the state of a unit, and flotillactl cat UNIT prints its file",
   "node|nodes|machines": "run flotillactl machine list",

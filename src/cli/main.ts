@@ -70,7 +70,7 @@ function commandName(word: string, declared: readonly CommandDeclaration[], isHe
 async function prepare(program: Command, given: readonly string[]): Promise<string[]> {
   const valued = valuedOf(program);
   const index = commandIndex(given, valued);
-  const isHelp = isGiven(given, ["--help", "-h"]);
+  const isHelp = isGiven(fromGo(given), ["--help", "-h"]);
   const declared = declaredCommands();
   const verb = index === undefined ? undefined : commandName(given[index] ?? "", declared, isHelp);
   if (index !== undefined && verb === "help") {

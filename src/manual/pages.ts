@@ -152,7 +152,7 @@ export async function flotillactlPage(): Promise<Page> {
         "flotillactl deploys systemd units to a Flotilla cluster, reports their state, and manages the cluster. It has the commands and options of fleetctl, but fails for an unknown unit. When it is called as fleetctl, stop, unload and destroy skip unknown units instead.",
       ),
       ...paragraph(
-        "Commands that take the names of submitted units also accept glob patterns such as 'app@*'. A command can be abbreviated to any unambiguous prefix, except for stop, unload, destroy, rollback and uninstall. Its --help shows more examples. A length of time is written as in systemd, such as 9s, 5m or 1h30m; a bare number is in the unit that the option names.",
+        "Commands that take the names of submitted units also accept glob patterns such as 'app@*'. A command can be abbreviated to any unambiguous prefix, except for stop, unload, destroy, rollback, uninstall and all subcommands. Its --help shows more examples. A length of time is written as in systemd, such as 9s, 5m or 1h30m; a bare number is in the unit that the option names.",
       ),
       heading("options"),
       ...describeTerms(optionsOf(program)),

@@ -21,13 +21,17 @@ test("a destructive command needs its full name, and another may be abbreviated"
     assert.match(await run(2, `${word} a.service`), "needs its full name");
   }
 
+  for (const line of ["de --help=false a.service", "de a.service -- -h"]) {
+    assert.match(await run(2, line), "needs its full name");
+  }
+
   assert.match(await run(2, "roll a.service"), "one of rollback, rollout");
   assert.is(units.get("a.service")?.desired, "launched");
   assert.match(await run(0, "help de"), "Usage: flotillactl destroy");
 });
 
 test("a guess by spelling is made only for a typing error", async ({ run }) => {
-  for (const word of ["install", "reinstall", "remove", "node", "enable", "secret", "reload", "verify"]) {
+  for (const word of "install reinstall remove node enable secret reload verify upload unit".split(" ")) {
     assert.not.match(hintForCommand(word, names), "did you mean", word);
   }
 
@@ -77,7 +81,7 @@ test("a wrong subcommand lists the right ones", async ({ run }) => {
   }
 
   for (const line of ["maintenance", "maintenance --json", "rollout --json"]) await run(0, line);
-  assert.not.match(await run(null, "rollout web --json"), "unknown command");
+  assert.match(await run(1, "rollout cancle --json"), "cancle.service does not exist");
   assert.match(await run(2, "status"), "flotillactl cluster status");
 });
 
@@ -108,6 +112,11 @@ test("every option that takes a time accepts a span, and a bare number keeps its
   }
 });
 
+test("a time that no timer can hold is a long wait, or is refused in the option's name", async ({ run }) => {
+  assert.not.match(await run(0, "--request-timeout 30d list-machines"), "Overflow");
+  assert.match(await run(2, "backup list a --timeout 2d"), /--timeout.* at most 86400/);
+});
+
 test("plans leave out the units that Data= generates, and JSON keeps them", async ({ write, run }) => {
   write({ "d/restic.env": "RESTIC_PASSWORD=x\n" });
   for (const name of ["a", "b"]) {
@@ -120,6 +129,8 @@ test("plans leave out the units that Data= generates, and JSON keeps them", asyn
   const ready = await run(null, "ready");
   assert.match(ready, /: a.service$/m);
   assert.not.match(ready, "flotilla-");
+  assert.equal((await run(0, "top --once")).match(/^\S+\.(service|timer)/gm), ["a.service", "b.service"]);
+  assert.match(await run(0, "snapshot save d/saved"), ": 2 units,");
 
   const fake = await FakeCluster.start();
   try {

@@ -46,7 +46,9 @@ export function completeCommand(given: string, known: readonly string[]): string
 
 /** Whether one of these options is given before `--`, with or without a value. */
 export const isGiven = (args: readonly string[], names: readonly string[]): boolean =>
-  args.some((arg) => names.some((name) => arg === name || arg.startsWith(`${name}=`)));
+  args
+    .slice(0, [...args, "--"].indexOf("--"))
+    .some((arg) => names.some((name) => arg === name || arg.startsWith(`${name}=`)));
 
 /**
  * Keeps the options of a remote command from being read as ours: `ssh MACHINE ls -l`. The command begins with the second word,

@@ -11,6 +11,7 @@ import {
   type Notice,
   selectUnits,
   showMachine,
+  usersUnits,
   withoutIds,
 } from "../../api/client/conditions.ts";
 import { isFailure } from "../../api/client/event-kinds.ts";
@@ -149,7 +150,7 @@ function unitLines(
   { filter, scrolled, nowMs }: Frame,
   room: number,
 ): readonly Line[] {
-  const all = selectUnits(units.values(), { text: filter, order: "state" }, show);
+  const all = selectUnits(usersUnits(units.values()), { text: filter, order: "state" }, show);
   const left = all.slice(Math.max(0, Math.min(scrolled, all.length - room + 1)));
   const seen = left.length < room ? left : left.slice(0, room - 2);
   const rows = seen.map((unit): Row => {

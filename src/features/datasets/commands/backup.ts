@@ -11,6 +11,7 @@ import { selectUnit } from "../../../cli/units/selection.ts";
 import { formatSize, parseSpanWithUnit } from "../../../core/unit/values.ts";
 import { systemClock } from "../../../util/clock.ts";
 import { FlotillaError } from "../../../util/error.ts";
+import { BACKUP_S_MAX } from "../options/data.ts";
 import type { BackupAnswer, BackupRequest } from "../routes/backup.ts";
 import { formatVerified } from "./backup-age.ts";
 import { DEFAULT_S, requestBackup } from "./backup-requests.ts";
@@ -58,7 +59,7 @@ function addOperation(
     .command(operation)
     .argument("<unit>", "the service, or its backup unit")
     .description(description)
-    .option("--timeout <seconds>", "timeout for the operation", spanIn("seconds", 1), DEFAULT_S)
+    .option("--timeout <seconds>", "timeout for the operation", spanIn("seconds", 1, BACKUP_S_MAX), DEFAULT_S)
     .option("--standby", standbyHelp)
     .option("--json", "print the result as JSON")
     .action(async (given: string, options: Options, self: Command) => {
@@ -159,7 +160,7 @@ see when each service was last backed up and verified, run:
     .option("--into <other>", "restore into this service instead; a unit that is stopped is backed up first")
     .option("--standby", standbyHelp)
     .option("-y, --yes", "do not ask for confirmation")
-    .option("--timeout <seconds>", "timeout for each step", spanIn("seconds", 1), DEFAULT_S)
+    .option("--timeout <seconds>", "timeout for each step", spanIn("seconds", 1, BACKUP_S_MAX), DEFAULT_S)
     .option("--json", "print the result as JSON")
     .action(async (given: string, options: RestoreOptions & Options, self: Command) => {
       const session = await openSession(self);

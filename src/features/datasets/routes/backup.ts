@@ -29,7 +29,7 @@ import {
 } from "../decisions/restore.ts";
 import { type BackupRoles, backupRolesOf, recordOf, snapshotSpecOf, verifierOf } from "../decisions/spec.ts";
 import { isSavedAsStopped, isStopped, stoppedBackupUnitsOf } from "../decisions/stopped-backup.ts";
-import { archivedBy, derivedNames } from "../options/data.ts";
+import { archivedBy, BACKUP_S_MAX, derivedNames } from "../options/data.ts";
 import {
   type BackupOperation,
   type FormerStandby,
@@ -38,12 +38,9 @@ import {
 } from "../scripts/backup-commands.ts";
 import { backupView } from "./backup-view.ts";
 
-/** Longest time for one action, in seconds. */
-const maxBackupSeconds = 86_400;
-
 const snapshotId = z.string().regex(/^(latest|[0-9a-f]{4,64})$/, "must be `latest` or a snapshot ID");
 
-const limitS = z.int().min(1).max(maxBackupSeconds).default(600).describe("timeout in seconds");
+const limitS = z.int().min(1).max(BACKUP_S_MAX).default(600).describe("timeout in seconds");
 
 const backupRequest = z.strictObject({
   unit: unitName.describe("the service or its backup unit"),

@@ -51,9 +51,8 @@ async function status(given: string | undefined, options: StatusOptions, command
     rollouts.push(rollout);
   }
 
-  // A misspelt name must not pass for a rollout that has succeeded.
-  if (options.wait && given !== undefined && rollouts.length === 0)
-    await unitsToCheck(session.client, [given]);
+  // A misspelt name or subcommand must not pass for a rollout that has succeeded, or for its cancellation.
+  if (given !== undefined && rollouts.length === 0) await unitsToCheck(session.client, [given]);
 
   if (options.json) return printJson(rollouts);
   if (rollouts.length === 0) return tell(`No rollouts${given === undefined ? "" : ` of ${given}`}`);
