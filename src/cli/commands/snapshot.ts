@@ -4,6 +4,7 @@
 import type { Command } from "commander";
 import type { Backup } from "../../core/cluster/snapshot-file.ts";
 import { formats } from "../../core/format.ts";
+import { isDerived } from "../../features/datasets/options/data.ts";
 import { formatTable } from "../output/table.ts";
 import { output, print, tell } from "../output/terminal.ts";
 import { openSession } from "../session.ts";
@@ -24,7 +25,9 @@ export function define(snapshot: Command): void {
       const { client } = await openSession(self);
       const { head, text, format, units, machines } = verifyBackup(await client.snapshot(), "the response");
       await writeBackup(file, text);
-      print(`Saved cluster ${head.cluster} at log index ${head.index}: ${units} units, ${machines} machines`);
+
+      const count = units.filter(({ name }) => !isDerived(name)).length;
+      print(`Saved cluster ${head.cluster} at log index ${head.index}: ${count} units, ${machines} machines`);
 
       if (format > formats.max) {
         tell(

@@ -6,8 +6,7 @@ import { createHash } from "node:crypto";
 import { z } from "zod";
 import { FlotillaError } from "../../util/error.ts";
 import { formats } from "../format.ts";
-import { isPart } from "../unit/unit.ts";
-import type { ClusterState, UnitRecord } from "./state.ts";
+import type { ClusterState } from "./state.ts";
 import { loadState, saveState } from "./state.ts";
 
 /** The position in the log and the time at which a snapshot was taken. */
@@ -57,8 +56,7 @@ interface VerifiedBackup {
   /** The whole file, as `encodeBackup` writes it. */
   readonly text: string;
   readonly format: number;
-  /** Without the derived ones. */
-  readonly units: number;
+  readonly units: readonly { readonly name: string }[];
   readonly machines: number;
 }
 
@@ -105,7 +103,7 @@ export function verifyBackup(text: string, at: string): VerifiedBackup {
     head,
     text: actual ? withChecksum(first, JSON.stringify(saved)) : text,
     format: saved.format,
-    units: saved.units?.filter(({ name }: UnitRecord) => !isPart(name)).length ?? 0,
+    units: saved.units ?? [],
     machines: saved.machines?.length ?? 0,
   };
 }

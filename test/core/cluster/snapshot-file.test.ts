@@ -46,7 +46,7 @@ test("another format names the version that reads it", () => {
 test("a snapshot of a future format is saved whole, but not read", () => {
   const future = { ...backup, state: { ...backup.state, format: 99, unknown: [1] } };
   const saved = verifyBackup(encodeBackup(future), "f");
-  assert.equal([saved.text, saved.format, saved.units], [encodeBackup(future), 99, 1]);
+  assert.equal([saved.text, saved.format, saved.units.length], [encodeBackup(future), 99, 1]);
   assert.throws(() => decodeBackup(saved.text, "f"), /this version supports formats up to/);
 });
 

@@ -59,10 +59,10 @@ export const hasSnapshots = ({ volumeBytes, secret }: DataOptions): boolean =>
 const VOLUME_BYTES_MIN = 512 * 2 ** 20;
 export const DEFAULT_VOLUME_BYTES = 2 * 2 ** 30;
 export const DEFAULT_INTERVAL_MS = 60_000;
+const ARCHIVE_MS = 900_000;
 
 /** The longest timeout of an operation on backups. */
 export const BACKUP_S_MAX = 86_400;
-const ARCHIVE_MS = 900_000;
 
 /** The age at which a snapshot is overdue. */
 export const maxSnapshotAgeMs = (intervalMs: number): number => Math.max(60_000, 5 * intervalMs);
