@@ -161,6 +161,13 @@ function explainsRestartByStop(trial: Trial, difference: Difference): boolean {
 
   const isOnlyStarted = (name: string): boolean => isExclusive(trial, name) && !before.has(name);
   if (["restart", "replace"].includes(verb) && words.some(isOnlyStarted)) {
+    // Only the stop of the dependent may be late. It must still start last.
+    if (difference.kind === "order") {
+      const { unit, after } = difference;
+      const startsLast = eventsOf(flotilla, unit, after).at(-1)?.startsWith(`${unit} start `) === true;
+      return isOnlyStarted(after) && !isExclusive(trial, unit) && isRestarted(unit) && startsLast;
+    }
+
     return (
       difference.kind === "unit" &&
       isUntouched(trial, difference.unit) &&
